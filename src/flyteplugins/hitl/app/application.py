@@ -39,7 +39,6 @@ def create_app(
 
     Args:
         ended_runs: Closes the questions of ended Flyte runs when someone opens them. `None` leaves them open.
-
         start_codes: The keys of inboxes that a browser may open once, by their code.
     """
     app = _App(
@@ -50,6 +49,8 @@ def create_app(
         # These pages load scripts from another host. The schema itself is at /openapi.json.
         docs_url=None,
         redoc_url=None,
+        # Such a redirect would send the token to an unencrypted address if a proxy handles HTTPS.
+        redirect_slashes=False,
     )
     for module in (api, inbox, pages, files, reviews):
         app.include_router(module.router)
