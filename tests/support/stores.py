@@ -170,10 +170,9 @@ def azurite() -> Iterator[RunningStore]:
         "AZURE_ALLOW_HTTP": "true",
         "NO_PROXY": LOOPBACK,
     }
-    cached = Path(__file__).resolve().parents[2] / ".cache" / "azurite" / "node_modules" / ".bin" / "azurite-blob"
-    program = os.environ.get("HITL_AZURITE") or (str(cached) if cached.exists() else _program("azurite-blob"))
     with tempfile.TemporaryDirectory(prefix="hitl-", ignore_cleanup_errors=True) as name:
         folder = Path(name)
+        program = _program("azurite-blob")
         command = [program, "--blobHost", LOOPBACK, "--blobPort", str(port), "--location", str(folder / "data")]
         with server_process(
             [*command, "--disableTelemetry", "--skipApiVersionCheck", "--silent"],
@@ -203,7 +202,9 @@ def accepts_writes(url: str, environment: Mapping[str, str]) -> bool:
 
 
 def _program(name: str) -> str:
-    found = shutil.which(name, path=f"{Path(sys.executable).parent}:{os.environ.get('PATH', '')}")
+    cache = Path(__file__).resolve().parents[2] / ".cache"
+    folders = [cache / "stores/bin", cache / "azurite/node_modules/.bin", os.environ.get("PATH", "")]
+    found = shutil.which(name, path=os.pathsep.join(map(str, folders)))
     assert found, f"{name} isn't installed. Run `make test` once."
     return found
 
