@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 import httpx
 import pytest
 
-from flyteplugins.hitl._events.submission import local_responder
+from flyteplugins.hitl._events.answers import local_responder
 from tests.support.cli import cli_environment, hitl, running_command, terminal_command
 from tests.support.processes import free_port
 from tests.support.proxies import Fault, fault_proxy, matching

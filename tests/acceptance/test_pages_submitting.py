@@ -9,10 +9,9 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from flyteplugins.hitl._events.answers import Check, Submission
 from flyteplugins.hitl._events.links import Credentials
-from flyteplugins.hitl._events.pending_answers import Check
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._events.submission import Submission
 from flyteplugins.hitl._storage.records import Request, Response
 from tests.support.browser import accepted, tab_to, watched_page
 from tests.support.sites import LocalApp, local_app

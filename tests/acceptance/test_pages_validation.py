@@ -13,7 +13,7 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 from pydantic import JsonValue
 
-from flyteplugins.hitl._events.pending_answers import errors_of
+from flyteplugins.hitl._events.answers import errors_of
 from flyteplugins.hitl._events.waiter import Waiter
 from flyteplugins.hitl._storage.records import Request, Response
 from flyteplugins.hitl.errors import FieldError, Invalid

@@ -12,7 +12,7 @@ import pytest
 from flyte.io import File
 from pydantic import BaseModel, SecretStr
 
-from flyteplugins.hitl._events.submission import local_responder
+from flyteplugins.hitl._events.answers import local_responder
 from flyteplugins.hitl._storage.records import Request
 from flyteplugins.hitl._types import Channel, Upload
 from tests.support.cli import hitl, terminal_command

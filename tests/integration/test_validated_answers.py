@@ -11,8 +11,7 @@ from contextlib import asynccontextmanager
 import pytest
 from pydantic import JsonValue
 
-from flyteplugins.hitl._events import pending_answers
-from flyteplugins.hitl._events.pending_answers import HEARTBEAT_SECONDS, Check
+from flyteplugins.hitl._events.answers import HEARTBEAT_SECONDS, Check
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import CheckAnswer, Waiter
 from flyteplugins.hitl._storage.records import RecordT, Request, Response
@@ -291,8 +290,8 @@ async def test_another_answer_with_the_same_key_is_rejected(restarts: Restarts) 
 
 
 async def test_the_rate_of_answers_is_limited(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pending_answers, "FREE_ANSWERS", 10)
-    monkeypatch.setattr(pending_answers, "_TURN_SECONDS", 0.05)
+    monkeypatch.setattr("flyteplugins.hitl._events.answers.FREE_ANSWERS", 10)
+    monkeypatch.setattr("flyteplugins.hitl._events.answers._TURN_SECONDS", 0.05)
     restarts = Restarts(local_store)
     request = await restarts.ask()
     for number in range(10):
@@ -314,8 +313,8 @@ async def test_a_key_belongs_to_its_answer_even_if_that_was_not_saved(
     restarts = Restarts(local_store)
     request = await restarts.ask()
     with monkeypatch.context() as patched:
-        patched.setattr(pending_answers, "FREE_ANSWERS", 0)
-        patched.setattr(pending_answers, "_MAX_TURNS", 0)
+        patched.setattr("flyteplugins.hitl._events.answers.FREE_ANSWERS", 0)
+        patched.setattr("flyteplugins.hitl._events.answers._MAX_TURNS", 0)
         with pytest.raises(TooManyAnswers):
             await restarts.submit(request, 3, idempotency_key="k")
 

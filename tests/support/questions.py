@@ -11,12 +11,11 @@ from typing import Any
 from pydantic import JsonValue
 
 from flyteplugins.hitl._events import reviews
+from flyteplugins.hitl._events.answers import Check, Submission
 from flyteplugins.hitl._events.history import RequestHistory
 from flyteplugins.hitl._events.links import Credentials
-from flyteplugins.hitl._events.pending_answers import Check
 from flyteplugins.hitl._events.reviews import ReviewState, chunk_refs, split_items
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._events.submission import Submission
 from flyteplugins.hitl._events.uploads import kept_table
 from flyteplugins.hitl._forms.containers import review_schema
 from flyteplugins.hitl._forms.frames import FrameSpec, frame_spec

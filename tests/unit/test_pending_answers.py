@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from pydantic import BaseModel, TypeAdapter
 
-from flyteplugins.hitl._events.pending_answers import (
+from flyteplugins.hitl._events.answers import (
     MAX_ERRORS,
     MAX_FIELD_CHARACTERS,
     MAX_REASON_CHARACTERS,

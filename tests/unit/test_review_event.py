@@ -12,7 +12,7 @@ from pydantic import BaseModel, SecretStr
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events import reviews
-from flyteplugins.hitl._events.pending_answers import Check
+from flyteplugins.hitl._events.answers import Check
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.records import Fallback
 from flyteplugins.hitl._workflow.runtime import current_runtime

@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from flyteplugins.hitl._events.answers import MAX_COMMENT_CHARACTERS, Submission, is_resend
 from flyteplugins.hitl._events.links import Credentials
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._events.submission import MAX_COMMENT_CHARACTERS, Submission, is_resend
 from flyteplugins.hitl._forms.values import ROOT, FormEntries
 from flyteplugins.hitl._storage.records import Request, Response
 from flyteplugins.hitl._storage.store import Store

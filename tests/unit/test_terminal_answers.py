@@ -9,8 +9,8 @@ import pytest
 from pydantic import SecretStr
 
 import flyteplugins.hitl as hitl
+from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._events.submission import Submission
 from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow.terminal import TerminalReply, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer

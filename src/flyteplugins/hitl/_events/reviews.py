@@ -19,9 +19,8 @@ from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Rev
 from .._storage.store import Store, new_nonce
 from .._types import Change, Channel
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved
+from .answers import Check, Submission, nonce_for
 from .links import Credentials
-from .pending_answers import Check
-from .submission import Submission, nonce_for
 
 if TYPE_CHECKING:
     from .service import Service

@@ -22,13 +22,12 @@ from .._storage.records import Origin, Question, Request, Response, identity_of,
 from .._storage.store import Clock, Store, StoreClock, new_nonce
 from .._types import Channel, Status
 from ..errors import DamagedRecord, InvalidAnswer, RequestNotFound, StoreUnavailable
+from .answers import Check, PendingAnswers, Submission, closed, is_resend, too_late
 from .history import OriginRequests, Place, RequestHistory, list_requests, place_of, request_path, was_abandoned
 from .inbox import Markers
 from .links import Credentials, Links, signing_key
-from .pending_answers import Check, PendingAnswers
 from .process_lock import has_process_ended, process_lock
 from .reviews import ItemReader, Progress
-from .submission import Submission, closed, is_resend, too_late
 from .uploads import Uploads, checked_changes
 
 logger = logging.getLogger("flyteplugins.hitl")

@@ -25,8 +25,8 @@ from .._storage.store import Clock, Store, new_nonce
 from .._text import quoted
 from .._types import Change, Upload
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, MediaTypeRefused, UploadNotFound, UploadTooLarge
+from .answers import invalid_answer
 from .links import base32
-from .submission import invalid_answer
 
 MAX_FILES = 1_000
 """Per answer. Each has a record to read."""

@@ -17,9 +17,9 @@ from typing import Any, Generic, TypeVar
 from .._ask import Event, Labels
 from .._concurrency import background, check_obstore, in_daemon_thread
 from .._content import store_attachments
+from .._events.answers import Validate, errors_of
 from .._events.history import RequestHistory
 from .._events.links import FormLink, Links
-from .._events.pending_answers import Validate, errors_of
 from .._events.reviews import changed_suggestions
 from .._events.service import Service
 from .._events.uploads import kept_table

@@ -16,10 +16,9 @@ from datetime import datetime, timedelta
 from functools import cached_property, partial
 
 from .._concurrency import background
+from .._events.answers import Check, Submission, local_responder, reasons_in_words
 from .._events.links import Credentials, FormLink
-from .._events.pending_answers import Check
 from .._events.service import Service
-from .._events.submission import Submission, local_responder, reasons_in_words
 from .._flyte.report import REPORT_TAB
 from .._forms.choices import has_plain_labels, parse_decision
 from .._forms.field_type import Choice, FormField

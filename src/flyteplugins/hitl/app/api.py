@@ -11,9 +11,8 @@ from pydantic import BaseModel, Field
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 
+from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE
-from .._events.pending_answers import Check, CheckState
-from .._events.submission import Submission
 from .._forms.form import Form
 from .._storage.records import Request, Response, status_of
 from .._types import Channel, Status

@@ -13,9 +13,8 @@ from starlette.responses import HTMLResponse, RedirectResponse
 from starlette.responses import Response as HttpResponse
 
 from .._concurrency import in_thread
-from .._events.pending_answers import Check, PendingAnswers
+from .._events.answers import Check, PendingAnswers, closed
 from .._events.reviews import form_to_fill
-from .._events.submission import closed
 from .._forms.form import Form
 from .._forms.values import InvalidValue
 from .._types import Channel

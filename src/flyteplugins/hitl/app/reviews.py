@@ -19,7 +19,7 @@ from starlette.responses import Response as HttpResponse
 
 from .._concurrency import in_thread
 from .._content.markdown import render_markdown
-from .._events.pending_answers import Check
+from .._events.answers import Check
 from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided
 from .._forms.field_type import FormattedValue
 from .._forms.form import Form

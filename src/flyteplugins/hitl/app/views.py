@@ -18,7 +18,7 @@ from starlette.responses import HTMLResponse, RedirectResponse
 
 from .._concurrency import in_thread
 from .._content.markdown import render_markdown
-from .._events.pending_answers import Check
+from .._events.answers import Check
 from .._events.service import successor_of
 from .._events.uploads import changes_to_table
 from .._forms.field_type import FormattedValue, FormField

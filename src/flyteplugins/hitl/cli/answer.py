@@ -11,9 +11,8 @@ from typing import Any
 
 import rich_click as click
 
+from .._events.answers import Check, Submission, already_closed, local_responder, reasons_in_words
 from .._events.links import Credentials
-from .._events.pending_answers import Check
-from .._events.submission import Submission, already_closed, local_responder, reasons_in_words
 from .._events.uploads import file_field
 from .._forms.choices import VARIANT
 from .._forms.field_type import FormField, FormRow

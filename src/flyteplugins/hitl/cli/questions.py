@@ -22,11 +22,10 @@ from rich.table import Table
 from rich.text import Text
 
 from .._concurrency import run_to_end
+from .._events.answers import Check, reasons_in_words
 from .._events.inbox import OpenRequests, open_requests
 from .._events.links import ALL_RUNS, FormLink, Links
-from .._events.pending_answers import Check
 from .._events.service import Service, successor_of
-from .._events.submission import reasons_in_words
 from .._flyte.endpoint import is_script_app
 from .._flyte.runs import EndedRuns
 from .._forms.form import Form

@@ -17,8 +17,8 @@ import rich_click as click
 from rich.console import Console
 
 from .._concurrency import run_to_end
+from .._events.answers import reasons_in_words
 from .._events.service import Service
-from .._events.submission import reasons_in_words
 from .._flyte.context import open_store
 from .._settings import Settings, check_names, default_local_store
 from .._storage.objects import folder_at

@@ -23,10 +23,9 @@ from pydantic import SecretBytes, SecretStr
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 
 from .._concurrency import in_daemon_thread
+from .._events.answers import Check, Submission
 from .._events.links import Credentials, FormLink
-from .._events.pending_answers import Check
 from .._events.service import Service
-from .._events.submission import Submission
 from .._events.uploads import Uploads
 from .._events.waiter import CheckAnswer
 from .._forms.form import Form
