@@ -546,7 +546,7 @@ async def review(
         ```
     """
     given = locals()
-    from ._workflow.reviews import ask_for_review, checked_items
+    from ._workflow.requests import ask_for_review, checked_items
 
     given["items"] = checked_items(items)
     return await only_answer(await ask_for_review(**given)) if given["items"] else []
@@ -558,7 +558,7 @@ async def new_review(items: Iterable[Any], data_type: Any = bool, **options: Any
 
     Call `event.wait()` to get the decisions. The parameters are those of `review`. `items` can't be empty.
     """
-    from ._workflow.reviews import ask_for_review
+    from ._workflow.requests import ask_for_review
 
     given = inspect.signature(review).bind(items, data_type, **options)
     given.apply_defaults()
