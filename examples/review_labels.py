@@ -8,16 +8,16 @@ import flyteplugins.hitl as hitl
 
 env = flyte.TaskEnvironment(name="hitl-review-labels", depends_on=[hitl.env])
 
-CAPTIONS = ["A cat asleep on a **piano**", "Two bicycles against a wall", "A red door in the rain"]
+CAPTIONS = ["A cat asleep on a piano", "Two bicycles against a wall", "A red door in the rain"]
 
 
 @env.task(report=True)
 async def main() -> str:
     labels = await hitl.review.aio(
         CAPTIONS,
+        "Is this a good caption?",
         name="captions",
         data_type=Literal["good", "bad"],
-        prompt="Is this a good caption?",
         initial=lambda caption: "good" if len(caption) > 25 else "bad",
         key=len,
         timeout_seconds=8 * 3600,

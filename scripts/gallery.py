@@ -226,7 +226,7 @@ PICTURES = (
     Picture(
         "review",
         lambda: hitl.new_review(
-            [f"Picture {number}: **a cat** on a piano." for number in range(1, 41)],
+            [f"Picture {number}: a cat on a piano." for number in range(1, 41)],
             name="captions",
             data_type=Literal["good", "bad", "unsure"],
             prompt="Is this a good caption?",

@@ -41,7 +41,7 @@ def ask(app: LocalApp, items: list[Any], data_type: Any = bool, **content: Any) 
 
 
 def texts(count: int) -> list[str]:
-    return [f"Item **{number}**" for number in range(count)]
+    return [f"Item {number}" for number in range(count)]
 
 
 def standing(app: LocalApp, request: Request) -> dict[int, Any]:

@@ -438,17 +438,19 @@ class TypedReview(Protocol[P]):
 
     @overload
     def __call__(
-        self, items: Iterable[Any], data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
+        self, items: Iterable[Any], prompt: str = ..., data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
     ) -> list[D]: ...
     @overload
-    def __call__(self, items: Iterable[Any], data_type: Any, *args: P.args, **kwargs: P.kwargs) -> list[Any]: ...
+    def __call__(
+        self, items: Iterable[Any], prompt: str = ..., data_type: Any = ..., *args: P.args, **kwargs: P.kwargs
+    ) -> list[Any]: ...
     @overload
     def aio(
-        self, items: Iterable[Any], data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
+        self, items: Iterable[Any], prompt: str = ..., data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
     ) -> Coroutine[Any, Any, list[D]]: ...
     @overload
     def aio(
-        self, items: Iterable[Any], data_type: Any, *args: P.args, **kwargs: P.kwargs
+        self, items: Iterable[Any], prompt: str = ..., data_type: Any = ..., *args: P.args, **kwargs: P.kwargs
     ) -> Coroutine[Any, Any, list[Any]]: ...
 
 
@@ -457,22 +459,24 @@ class TypedNewReview(Protocol[P]):
 
     @overload
     def __call__(
-        self, items: Iterable[Any], data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
+        self, items: Iterable[Any], prompt: str = ..., data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
     ) -> Event[list[D]]: ...
     @overload
-    def __call__(self, items: Iterable[Any], data_type: Any, *args: P.args, **kwargs: P.kwargs) -> Event[list[Any]]: ...
+    def __call__(
+        self, items: Iterable[Any], prompt: str = ..., data_type: Any = ..., *args: P.args, **kwargs: P.kwargs
+    ) -> Event[list[Any]]: ...
     @overload
     def aio(
-        self, items: Iterable[Any], data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
+        self, items: Iterable[Any], prompt: str = ..., data_type: type[D] = ..., *args: P.args, **kwargs: P.kwargs
     ) -> Coroutine[Any, Any, Event[list[D]]]: ...
     @overload
     def aio(
-        self, items: Iterable[Any], data_type: Any, *args: P.args, **kwargs: P.kwargs
+        self, items: Iterable[Any], prompt: str = ..., data_type: Any = ..., *args: P.args, **kwargs: P.kwargs
     ) -> Coroutine[Any, Any, Event[list[Any]]]: ...
 
 
 def _typed_review(
-    function: Callable[Concatenate[Iterable[Any], Any, P], Coroutine[Any, Any, list[Any]]],
+    function: Callable[Concatenate[Iterable[Any], str, Any, P], Coroutine[Any, Any, list[Any]]],
 ) -> TypedReview[P]:
     return cast(TypedReview[P], SyncAsync(function))
 
@@ -491,10 +495,10 @@ def _like(review: TypedReview[P]) -> Callable[[Callable[..., Coroutine[Any, Any,
 @_typed_review
 async def review(
     items: Iterable[Any],
+    prompt: str = "Please decide on each item.",
     data_type: Any = bool,
     *,
     name: str = "review",
-    prompt: str = "Please decide on each item.",
     initial: Iterable[Any] | Callable[[Any], Any] | None = None,
     labels: Labels | None = None,
     allow_partial: bool = False,
@@ -512,12 +516,12 @@ async def review(
     browser or the app closes. The workflow gets the list when the reviewer submits it.
 
     Args:
-        items: The items, up to 10,000: text (Markdown), numbers, or dicts, dataclasses and pydantic models, whose
-            fields are shown by name. An empty list returns `[]` without asking anyone.
+        items: The items, up to 10,000: text, numbers, dicts, dataclasses, pydantic models, or the rows of a pandas or
+            polars data frame. Text is shown as written. An empty list returns `[]` without asking anyone.
+        prompt: The message on the page, in Markdown.
         data_type: The type of one decision, `bool` by default. Supports every type that `new_event` supports, except
             secrets and files.
         name: A descriptive name, shown in logs and on the page.
-        prompt: The message on the page, in Markdown.
         initial: Suggested decisions: a list with one per item (`None` for no suggestion), or a function of the item.
         labels: The labels of the choices. See `new_event`.
         allow_partial: Whether the reviewer may leave items undecided. They are `None` in the list. At the deadline, the
@@ -542,24 +546,24 @@ async def review(
 
     Example:
         ```python
-        labels = hitl.review(captions, data_type=Literal["good", "bad"], prompt="Does the caption fit?")
+        labels = hitl.review(captions, "Does the caption fit?", data_type=Literal["good", "bad"])
         ```
     """
     given = locals()
     from ._workflow.requests import ask_for_review, checked_items
 
-    given["items"] = checked_items(items)
+    given["items"] = await checked_items(items)
     return await only_answer(await ask_for_review(**given)) if given["items"] else []
 
 
 @_like(review)
-async def new_review(items: Iterable[Any], data_type: Any = bool, **options: Any) -> Event[list[Any]]:
+async def new_review(*arguments: Any, **options: Any) -> Event[list[Any]]:
     """Asks a person for a decision on each item, in one request, and returns immediately.
 
     Call `event.wait()` to get the decisions. The parameters are those of `review`. `items` can't be empty.
     """
     from ._workflow.requests import ask_for_review
 
-    given = inspect.signature(review).bind(items, data_type, **options)
+    given = inspect.signature(review).bind(*arguments, **options)
     given.apply_defaults()
-    return await ask_for_review(*given.args, **given.kwargs)
+    return await ask_for_review(**given.arguments)

@@ -15,7 +15,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from pydantic import JsonValue
+from pydantic import BaseModel, JsonValue
 from pydantic_core import PydanticSerializationError, to_json, to_jsonable_python
 
 from .._ask import Event, Labels
@@ -410,7 +410,7 @@ async def ask_for_review(
     **options: Any,
 ) -> Event[list[Any]]:
     """Implements `new_review`. `create_event` has the other parameters."""
-    given = checked_items(items)
+    given = await checked_items(items)
     if not given:
         raise InvalidParameter("`items` is empty. Ask only if there is at least one item.")
     decision = spec_for(data_type, labels=labels, max_characters=Settings.from_environment().max_characters)
@@ -423,15 +423,29 @@ async def ask_for_review(
     return await create_event(answer, review=review, items=chunks, **options)
 
 
-def checked_items(items: object) -> Sequence[Any]:
-    if isinstance(items, (str, bytes, Mapping)) or not isinstance(items, Iterable):
-        raise InvalidParameter(f"`items` is {type_of(items)}. Pass a list of items to review.")
-    given = list(items)
+async def checked_items(items: Any) -> Sequence[Any]:
+    is_frame = is_frame_type(type(items))
+    # Iterating over the tables of other libraries returns their columns.
+    is_other_table = not is_frame and hasattr(items, "columns")
+    if is_other_table or isinstance(items, (str, bytes, Mapping, BaseModel)) or not isinstance(items, Iterable):
+        raise InvalidParameter(f"`items` is {type_of(items)}. Pass a list of items, or a pandas or polars data frame.")
+    given: Any = items if is_frame else list(items)
     if len(given) > MAX_ITEMS:
         raise InvalidParameter(
             f"`items` has {len(given):,} items. The limit is {MAX_ITEMS:,} per review. Split them into several reviews."
         )
-    return given
+    return await in_daemon_thread(_rows_of, given) if is_frame else list(given)
+
+
+def _rows_of(frame: Any) -> list[dict[str, Any]]:
+    if hasattr(frame, "iter_rows"):  # polars
+        return list(frame.iter_rows(named=True))
+    if not frame.columns.is_unique:
+        raise InvalidParameter("`items` has several columns with the same name. Rename them.")
+    has_labels = any(frame.index.names) or frame.index.inferred_type != "integer"
+    if has_labels and not set(frame.index.names) & set(frame.columns):
+        frame = frame.reset_index()
+    return list(frame.astype(object).where(frame.notna(), None).to_dict("records"))
 
 
 def _check_decision(decision: AnswerSpec[Any], allow_partial: bool) -> None:

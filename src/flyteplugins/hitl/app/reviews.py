@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,14 +10,12 @@ from http import HTTPStatus
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Query
-from markupsafe import Markup
 from pydantic import BaseModel, Field, JsonValue
 from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, RedirectResponse
 from starlette.responses import Response as HttpResponse
 
 from .._concurrency import in_thread
-from .._content.markdown import render_markdown
 from .._events.answers import Check
 from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided
 from .._forms.field_type import FormattedValue
@@ -92,7 +89,7 @@ def _decision_variables(
     field = form.field(entries, [(error.field, error.reason) for error in errors])
     return {
         "item": _item_view(form, item, number, decided),
-        "shown": Markup(render_markdown(item.shown)) if isinstance(item.shown, str) else _words(item.shown),  # noqa: S704
+        "shown": item.shown if isinstance(item.shown, str) else _words(item.shown),
         "field": field,
         "problems": problem_views(field, errors),
     }
@@ -135,8 +132,7 @@ def _page_count(request: Request) -> int:
 
 def _title(shown: JsonValue) -> str:
     if isinstance(shown, str):
-        lines = (re.sub(r"^\s*([#>]+|[-*+]|\d+\.)\s+|\*\*|__|`", "", each).strip() for each in shown.splitlines())
-        return _one_line(next((each for each in lines if each), "(empty)"))
+        return _one_line(shown.strip() or "(empty)")
     if isinstance(shown, dict):
         short = [str(each) for each in shown.values() if isinstance(each, (str, int, float))]
         return _one_line(" · ".join(short[:3]) or "(empty)")
@@ -334,7 +330,7 @@ class ReviewItem(BaseModel):
 
     number: int = Field(description="From 0.")
     title: str
-    html: str = Field(description="The item as sanitized HTML.")
+    html: str = Field(description="The item as HTML.")
     suggested: str | None = Field(description="The suggested decision, in words.")
     form: str | None = Field(description="The form for the decision. `null` if all items have the same buttons.")
 
