@@ -27,4 +27,6 @@ async def main() -> str:
 
 if __name__ == "__main__":
     flyte.init_from_config()
-    print(flyte.run(main).outputs()[0])
+    run = flyte.run(main)
+    run.wait()
+    print(run.outputs()[0])

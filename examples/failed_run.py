@@ -4,7 +4,7 @@ import flyte
 
 import flyteplugins.hitl as hitl
 
-env = flyte.TaskEnvironment(name="budgets", depends_on=[hitl.env])
+env = flyte.TaskEnvironment(name="budgets", image=hitl.image(), depends_on=[hitl.env])
 
 
 @env.task(report=True)
@@ -25,6 +25,8 @@ async def main() -> float:
 if __name__ == "__main__":
     flyte.init()
     try:
-        print(flyte.run(main).outputs())
+        run = flyte.run(main)
+        run.wait()
+        print(run.outputs())
     except flyte.errors.RuntimeUserError as error:
         print("The run ended with", error.code)

@@ -15,4 +15,6 @@ async def main() -> str:
 
 if __name__ == "__main__":
     flyte.init()
-    print(flyte.run(main).outputs())
+    run = flyte.run(main)
+    run.wait()
+    print(run.outputs())

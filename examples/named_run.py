@@ -4,7 +4,7 @@ import flyte
 
 import flyteplugins.hitl as hitl
 
-env = flyte.TaskEnvironment(name="nightly", depends_on=[hitl.env])
+env = flyte.TaskEnvironment(name="nightly", image=hitl.image(), depends_on=[hitl.env])
 
 
 @env.task(report=True)

@@ -6,7 +6,7 @@ import flyte
 
 import flyteplugins.hitl as hitl
 
-env = flyte.TaskEnvironment(name="hitl-review-labels", depends_on=[hitl.env])
+env = flyte.TaskEnvironment(name="hitl-review-labels", image=hitl.image(), depends_on=[hitl.env])
 
 CAPTIONS = ["A cat asleep on a piano", "Two bicycles against a wall", "A red door in the rain"]
 
@@ -27,4 +27,6 @@ async def main() -> str:
 
 if __name__ == "__main__":
     flyte.init()
-    print(flyte.run(main).outputs())
+    run = flyte.run(main)
+    run.wait()
+    print(run.outputs())

@@ -6,7 +6,7 @@ import flyte
 
 import flyteplugins.hitl as hitl
 
-env = flyte.TaskEnvironment(name="hitl-several", depends_on=[hitl.env])
+env = flyte.TaskEnvironment(name="hitl-several", image=hitl.image(), depends_on=[hitl.env])
 
 CAPTIONS = ["A cat asleep on a piano", "Two bicycles against a wall"]
 
@@ -34,4 +34,6 @@ async def main() -> str:
 
 if __name__ == "__main__":
     flyte.init()
-    print(flyte.run(main).outputs())
+    run = flyte.run(main)
+    run.wait()
+    print(run.outputs())

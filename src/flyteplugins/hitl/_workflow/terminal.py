@@ -349,7 +349,8 @@ def question_for_log(request: Request, store: str, endpoint: str, *, has_report:
     place = ["--store", without_secrets(store), "--endpoint", endpoint]
     return (
         f"“{clean_line(request.question.name)}” (request {request.request_id}) is waiting for an answer{until}. "
-        f"Find the link {report}by running: {shlex.join(['flyte', 'hitl', 'link', request.request_id, *place])}"
+        f"Find the link {report}by running this with credentials for the store: "
+        f"{shlex.join(['flyte', 'hitl', 'link', request.request_id, *place])}"
     )
 
 
