@@ -34,11 +34,39 @@ answer(event, "no")
 print("got", await event.wait.aio())
 """
 
+_ANSWER_ELSEWHERE = """
+import subprocess, sys, threading
+
+is_updated = threading.Event()
+publisher = get_ipython().display_pub
+publish = publisher.publish
+publisher.publish = lambda **message: (publish(**message), message.get("update") and is_updated.set())
+
+display(hitl.new_event("budget", data_type=int))
+subprocess.run([sys.executable, "-m", "flyteplugins.hitl.cli", "answer", "budget", "7"], capture_output=True)
+assert is_updated.wait(60)
+"""
+
+_IN_A_TASK = """
+import flyte
+
+env = flyte.TaskEnvironment(name="notebook", depends_on=[hitl.env])
+
+@env.task(report=True)
+async def main() -> int:
+    return await hitl.edit.aio(1, "How many?", timeout_seconds=0.01, on_timeout=2)
+
+flyte.init()
+print("got", flyte.run(main).outputs()[0])
+"""
+
 
 @pytest.mark.slow
 def test_ask_and_answer_in_a_notebook(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
-    asked, _, waited, awaited = _executed(tmp_path, _ASK, _ANSWER, _WAIT, _AWAIT)
+    asked, _, waited, awaited, elsewhere, task = _executed(
+        tmp_path, _ASK, _ANSWER, _WAIT, _AWAIT, _ANSWER_ELSEWHERE, _IN_A_TASK
+    )
 
     assert "“gpu_hours” is waiting for an answer" in _printed(asked)
     # The cell that asked shows the answer by now.
@@ -48,7 +76,9 @@ def test_ask_and_answer_in_a_notebook(tmp_path: Path, monkeypatch: pytest.Monkey
     assert _printed(waited).endswith("got 12 json\n")
     assert "“really” is waiting for an answer" in _printed(awaited)
     assert _printed(awaited).endswith("got False\n")
-    assert len(list((tmp_path / ".flyte" / "hitl" / "responses").rglob("*.json"))) == 2
+    assert len(list((tmp_path / ".flyte" / "hitl" / "responses").rglob("*.json"))) == 4
+    assert "<strong>7</strong>" in str(elsewhere.outputs)
+    assert _printed(task).endswith("got 2\n")
 
 
 def _executed(folder: Path, *code: str) -> list[nbformat.NotebookNode]:

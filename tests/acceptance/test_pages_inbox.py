@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events.links import ALL_RUNS
 from tests.support.browser import check_accessible, tab_to, watched_page
 from tests.support.scripts import SCRIPTS, RunningProcess
@@ -40,13 +42,13 @@ def test_ten_questions_of_a_script_are_answered_in_one_tab_by_keyboard(
         with watched_page(browser, start) as watched:
             page = watched.page
             page.goto(start)
+            assert page.request.get(start).status == 404, "The address in the list of processes works only once."
             for number in range(1, 11):
                 expect(page).to_have_title(f"Question {number}")
                 tab_to(page, page.locator("#value"))
                 page.keyboard.type(str(number * number))
                 page.keyboard.press("Enter")
             expect(page.get_by_text("Your answer to Question 10 was accepted: 100")).to_be_visible()
-            assert page.request.get(start).status == 404, "The address in the list of processes works only once."
         script.wait_for_success()
         assert "answers [1, 4, 9, 16, 25, 36, 49, 64, 81, 100]" in script.all_output()
 
@@ -79,10 +81,70 @@ def test_a_new_question_is_shown_and_announced(app: LocalApp, page: Page) -> Non
         };
         Object.defineProperty(document, "hidden", { get: () => Notification.permission === "granted" });
     """)
-    page.goto(inbox_url(app))
+    page.goto(inbox_url(app) + "&wait=true")
     expect(page.get_by_role("heading", name="No open questions")).to_be_visible()
     page.get_by_role("button", name="Notify me about new questions").click()
     app.ask(name="deploy", prompt="Deploy **now**?")
 
     expect(page.get_by_role("link", name="Deploy")).to_be_visible()
     assert page.evaluate("announced") == ["Deploy: Deploy now?"]
+    expect(page).to_have_title("(1) Inbox")
+
+    page.evaluate("Notification.permission = 'default'; document.dispatchEvent(new Event('visibilitychange'))")
+    expect(page).to_have_title("Deploy")
+
+
+def test_a_new_question_does_not_interrupt_a_search(app: LocalApp, page: Page) -> None:
+    for number in range(10):
+        app.ask(name=f"q{number}")
+    page.goto(inbox_url(app))
+    page.get_by_role("searchbox").press_sequentially("dep")
+    app.ask(name="deploy")
+    expect(page).to_have_title("(11) Inbox")
+    page.keyboard.type("loy\n")
+
+    expect(page.get_by_role("heading")).to_have_text("1 question matches")
+    expect(page.get_by_role("searchbox")).to_have_value("deploy")
+    check_accessible(page)
+
+
+def test_a_validated_answer_leads_to_the_next_question(
+    app: LocalApp, page: Page, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", app.store)
+    monkeypatch.setenv("FLYTE_HITL_ENDPOINT", app.endpoint)
+    event = hitl.new_event("first", bool, validate=lambda _: None, timeout_seconds=120)
+    app.ask(name="second")
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(event.wait)
+        page.goto(inbox_url(app).replace("/?", "/next?"))
+        page.get_by_role("button", name="Approve").click()
+
+    expect(page).to_have_title("Second")
+    expect(page.get_by_text("Your answer to First was accepted")).to_be_visible()
+
+
+def test_a_double_click_does_not_answer_the_next_question(app: LocalApp, page: Page) -> None:
+    app.ask(name="first", timeout_seconds=600)
+    second = app.ask(name="second")
+    page.goto(inbox_url(app).replace("/?", "/next?"))
+    page.get_by_role("button", name="Approve").click()
+    page.wait_for_url(f"**/{second.request_id}*")
+    page.get_by_role("button", name="Approve").hover()
+    page.mouse.down(click_count=2)
+    page.mouse.up(click_count=2)
+    page.get_by_role("button", name="Reject").click()
+
+    expect(page).to_have_title("Inbox")
+    assert app.value(second) is False
+
+
+def test_an_inbox_on_a_cluster_continues_after_its_app_restarts(browser: Browser, app: LocalApp) -> None:
+    with browser.new_page() as page:
+        page.goto(inbox_url(app).replace("127.0.0.1", "hitl.localhost"))
+        app.stop()
+        expect(page.get_by_text("Reconnecting")).to_be_visible()
+        app.restart()
+        app.ask()
+
+        expect(page).to_have_title("(1) Inbox")

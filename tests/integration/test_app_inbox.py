@@ -16,6 +16,7 @@ from urllib.parse import urlencode, urlsplit
 import httpx
 import pytest
 
+import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events.links import ALL_RUNS, FormLink
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._settings import Settings
@@ -23,7 +24,7 @@ from flyteplugins.hitl._storage.records import Origin, Request
 from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.app import embedded
 from tests.support.pages import Page
-from tests.support.questions import create_request, question
+from tests.support.questions import create_request, create_review, question
 from tests.support.sites import Site, running_site
 
 IDENTITY_HEADER = "X-Signed-In"
@@ -131,7 +132,7 @@ def test_an_answer_leads_to_the_next_question(site: Site, client: httpx.Client) 
     assert "Your answer to Third was accepted: Reject" in page.text
     assert "No open questions" in page.text
     closed = Page(client.get(inbox_of(site, links[0]) + "&closed=true").text)
-    assert closed.text.index("Third Answered: Reject") < closed.text.index("First Answered: Approve")
+    assert closed.text.index("Third Approve? Answered: Reject") < closed.text.index("First Approve? Answered: Approve")
 
 
 def test_a_question_can_be_answered_later(site: Site, client: httpx.Client) -> None:
@@ -148,15 +149,41 @@ def test_a_question_can_be_answered_later(site: Site, client: httpx.Client) -> N
 
 
 def test_a_long_inbox_has_pages_and_a_search(site: Site, client: httpx.Client) -> None:
-    [first, *_] = ask(site, uuid.uuid4().hex, "first", *(f"q{number}" for number in range(101)), "second")
+    [first, *_] = ask(site, uuid.uuid4().hex, "first", *(f"q{number}" for number in range(51)), "second")
     page = Page(client.get(inbox_of(site, first)).text)
-    assert "103 questions are waiting" in page.text
+    assert "53 questions are waiting" in page.text
     assert titles(page) == ["First"]
 
     more = next(each for each in page.addresses() if "after=" in each)
     assert titles(Page(client.get(more).text)) == ["Second"]
+    assert "3 more questions are waiting" in Page(client.get(more).text).text
     assert titles(Page(client.get(inbox_of(site, first) + "&q=SECOND+p").text)) == ["Second"]
-    assert "contains “nothing like it”" in Page(client.get(inbox_of(site, first) + "&q=nothing+like+it").text).text
+    assert "No questions match" in Page(client.get(inbox_of(site, first) + "&q=nothing+like+it").text).text
+
+
+def test_entries_show_their_task_and_can_be_filtered(
+    site: Site, client: httpx.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", site.store)
+    monkeypatch.setenv("FLYTE_HITL_ENDPOINT", site.url)
+    monkeypatch.setenv("FLYTE_INTERNAL_TASK_NAME", "billing.refund")
+    event = hitl.new_event("first", bool, prompt="# Refund **$40**?\nThe parcel was lost.")
+    ask(site, "nightly", "other")
+
+    page = Page(client.get(inbox_of(site) + "&task=billing.refund").text)
+    assert titles(page) == ["First"]
+    assert "First Refund $40? Due" in page.text
+    assert page.text.endswith("billing.refund")
+    assert titles(Page(client.get(inbox_of(site) + "&run=nightly").text)) == ["Other"]
+    event.cancel()
+
+
+def test_a_review_stays_in_its_inbox(site: Site, client: httpx.Client) -> None:
+    link = site.link(asyncio.run(create_review(site.service, ["a", "b"])))
+    query = inbox_of(site).removeprefix("/")
+    fields = {"request_id": link.request.request_id, "token": link.token, "item": "1", "value": "true"}
+
+    assert "Answer later" in client.post(f"/review/decide{query}", data=fields).text
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the address to other users.")

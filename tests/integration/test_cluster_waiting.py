@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 from flyte._internal.image_cache import ImageCache
 
@@ -15,6 +16,7 @@ import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events import waiter
 from flyteplugins.hitl._flyte import serving
 from flyteplugins.hitl.errors import AppUnavailable, EventCancelled
+from tests.support.apps import running_app
 from tests.support.cli import hitl as command
 from tests.support.flyte_backend import DEPLOYING, FAILED, AppService, flyte_backend
 from tests.support.stores import RunningStore, use_env
@@ -117,3 +119,22 @@ async def test_listing_closes_the_questions_of_ended_runs(backend: AppService, m
     backend.ended_runs.add("run1")
     assert listed() == []
     assert await event.status.aio() == "cancelled"
+
+
+async def test_commands_find_the_app_on_the_cluster(backend: AppService) -> None:
+    event = await ask()
+
+    assert command("link", "deploy", store=hitl_store()).lines == [event.form_url]
+    assert command("inbox", store=hitl_store()).output.startswith(f"{backend.address}/?inbox=all.")
+
+
+async def test_the_inbox_closes_all_questions_of_an_ended_run(backend: AppService, tmp_path: Path) -> None:
+    events = [await ask(), await ask()]
+    backend.ended_runs.add("run1")
+
+    with running_app(hitl_store(), tmp_path, environment={"_U_EP_OVERRIDE": backend.url, "_U_INSECURE": "true"}) as app:
+        [link] = command("inbox", "--endpoint", app.url, store=hitl_store()).lines
+        await asyncio.to_thread(httpx.get, link, timeout=60)
+        for event in events:
+            while await event.status.aio() != "cancelled":  # noqa: ASYNC110
+                await asyncio.sleep(0.1)

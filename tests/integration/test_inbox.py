@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from flyteplugins.hitl._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_requests
@@ -74,8 +76,8 @@ async def test_markers_left_by_a_killed_process_are_corrected(store_url: str) ->
     request = await create_request(service, question(name="answered"))
     await answer_request(service, request)
     # As if the process had been killed right after it wrote the outcome.
-    [closed] = await marker_paths(service, "closed")
-    await service.store.delete(closed)
+    for closed in await marker_paths(service, "closed"):
+        await service.store.delete(closed)
     await service.markers.open(request)
 
     assert await open_names(service) == []
@@ -111,3 +113,24 @@ async def test_answers_of_closed_questions_are_read_a_few_at_a_time(
     async for _ in closed_requests(service, 20, ALL_QUESTIONS):
         break
     assert len(read) < 10
+
+
+async def test_markers_that_could_not_be_written_are_written_later(local_store: str) -> None:
+    service = Service(Store.at(local_store))
+    for folder in ("open", "closed"):
+        block(local_store, folder)
+    request = await create_request(service, question(name="late"))
+    await service.store.delete("open")
+    assert await open_names(service) == []
+    await service.markers.write_missing()
+    assert await open_names(service) == ["late"]
+
+    await answer_request(service, request)
+    await service.store.delete("closed")
+
+    assert await open_names(service) == []
+    assert await closed_names(service) == ["late"]
+
+
+def block(store: str, folder: str) -> None:
+    Path(store.removeprefix("file://"), folder).touch()

@@ -165,6 +165,6 @@ def test_an_app_with_both_settings_can_ask_but_prints_no_link(
     assert event.wait() is False
     printed = capsys.readouterr()
     assert printed.out.count("\n") == 1
-    assert f"by running: flyte hitl link {event.request_id}" in printed.out
+    assert f"with credentials for the store: flyte hitl link {event.request_id}" in printed.out
     assert "token" not in printed.out
     assert printed.err == ""

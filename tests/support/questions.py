@@ -115,6 +115,7 @@ async def create_request(
     content: Question | None = None,
     *,
     origin: Origin = ORIGIN,
+    task: str = "",
     turn: int = 1,
     occurrence: int = 1,
     idempotency_key: str | None = None,
@@ -124,6 +125,7 @@ async def create_request(
     request, _ = await service.ask(
         content or question(),
         origin=origin,
+        task=task,
         turn=turn,
         occurrence=occurrence,
         idempotency_key=idempotency_key,

@@ -10,12 +10,13 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
+from .._concurrency import gather_some, within
 from .._storage.records import Request, Response
 from .._storage.store import Store
 from ..errors import DamagedRecord, HitlError, RequestNotFound, StoreUnavailable
@@ -40,29 +41,41 @@ _LAST_MILLISECOND = 10**14
 _NAME = re.compile(r"[^-]+-([0-9a-f]{20})-([a-z2-7]{26})")
 
 _MAX_CLOSED_NAMES = 5_000
-"""How many closed questions of all runs to go through for those of one run."""
+"""How many closed questions of all runs to search for a script's questions with a key."""
 
 
 class Markers:
-    """The markers of a store."""
+    """The markers of a store. People can answer without them, so failing to write one isn't an error."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
+        self._missing: dict[str, Request] = {}
 
     async def open(self, request: Request) -> None:
-        """Lists a question as open. People can also answer it without being listed."""
-        await self._try(self._store.write_bytes(_open_path(request)), request)
+        """Lists a question as open."""
+        if await _succeeds(self._store.write_bytes(_open_path(request))):
+            self._missing.pop(request.request_id, None)
+        else:
+            self._missing[request.request_id] = request
+
+    async def write_missing(self) -> None:
+        """Lists the questions that `open` couldn't list."""
+        await gather_some(map(self.open, tuple(self._missing.values())))
 
     async def close(self, request: Request, response: Response) -> None:
-        """Moves a question to the list of closed ones."""
-        await self._try(self._store.write_bytes(_closed_path(request, response)), request)
-        await self._try(self._store.delete(_open_path(request)), request)
+        """Moves a question to the closed ones of its run and of the store. If that fails, the next reader does it."""
+        paths = (_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id()))
+        if all(await asyncio.gather(*(_succeeds(self._store.write_bytes(path)) for path in paths))):
+            await _succeeds(self._store.delete(_open_path(request)))
 
-    async def _try(self, write: Coroutine[Any, Any, None], request: Request) -> None:
-        try:
-            await asyncio.wait_for(write, _WRITE_SECONDS)
-        except (StoreUnavailable, asyncio.TimeoutError) as error:
-            logger.debug("Could not update the inbox for %s: %s", request.request_id, error)
+
+async def _succeeds(write: Awaitable[None]) -> bool:
+    try:
+        await within(_WRITE_SECONDS, write)
+    except (StoreUnavailable, asyncio.TimeoutError) as error:
+        logger.debug("Could not update the inbox: %s", error)
+        return False
+    return True
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -120,10 +133,10 @@ async def open_requests(service: Service, limit: int | None = None, only: InboxF
             if limit is not None and len(requests) >= limit and only.matches is None:
                 more += len(batch)
                 continue
-            for found in await asyncio.gather(*(_read(service, each) for each in batch)):
+            for found in await asyncio.gather(*(_read(service, each, only) for each in batch)):
                 if isinstance(found, DamagedRecord):
                     damaged.append(found)
-                elif found is not None and (only.matches is None or only.matches(found)):
+                elif found is not None:
                     requests.append(found)
     shown = requests[:limit]
     return OpenRequests(requests=shown, damaged=damaged, more=more + len(requests) - len(shown))
@@ -142,10 +155,12 @@ async def open_ids(service: Service, only: InboxFilter) -> AsyncGenerator[str, N
                 yield request_id
 
 
-async def _read(service: Service, request_id: str) -> Request | DamagedRecord | None:
+async def _read(service: Service, request_id: str, only: InboxFilter) -> Request | DamagedRecord | None:
     """Reads the question of a marker. If it is closed, moves the marker."""
     try:
         request = await service.request(request_id)
+        if only.matches is not None and not only.matches(request):
+            return None
         response = await service.response(request)
     except RequestNotFound:
         return None
@@ -167,7 +182,8 @@ async def closed_requests(
     """Reads closed questions and their outcomes, the latest first. Only a few at a time, because some are long."""
     request_ids: list[str] = []
     seen = 0
-    async with aclosing(service.store.paths(_CLOSED)) as paths:
+    scope = ALL_RUNS if only.own else only.scope
+    async with aclosing(service.store.paths(f"{_CLOSED}/{scope}")) as paths:
         async for path in paths:
             seen += 1
             request_id = only.request_id(path.rpartition("/")[2])
@@ -204,10 +220,10 @@ def _open_path(request: Request) -> str:
     return f"{_OPEN}/{_timestamp(request.deadline or _NO_DEADLINE)}-{request.origin.run_id()}-{request.request_id}"
 
 
-def _closed_path(request: Request, response: Response) -> str:
+def _closed_path(scope: str, request: Request, response: Response) -> str:
     # Stores list names in order, so the latest one needs the lowest number.
     milliseconds = _LAST_MILLISECOND - int(response.responded_at.timestamp() * 1000)
-    return f"{_CLOSED}/{milliseconds:014}-{request.origin.run_id()}-{request.request_id}"
+    return f"{_CLOSED}/{scope}/{milliseconds:014}-{request.origin.run_id()}-{request.request_id}"
 
 
 def _timestamp(moment: datetime) -> str:

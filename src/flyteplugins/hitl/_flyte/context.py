@@ -6,7 +6,9 @@ See `docs/explanation/flyte.md` for the facts about Flyte that this relies on.
 from __future__ import annotations
 
 import logging
+import os
 import secrets
+import sys
 import threading
 from collections import Counter
 from dataclasses import dataclass, field
@@ -128,6 +130,13 @@ def current_origin(idempotency_key: str | None) -> Origin:
         domain=action.domain or "",
         run=action.run_name or action.name,
         action=action.name,
+    )
+
+
+def task_name() -> str:
+    """The name of the task that asks. Flyte only provides it in pods, so elsewhere it's the name of the script."""
+    return os.environ.get("FLYTE_INTERNAL_TASK_NAME") or os.path.basename(
+        getattr(sys.modules["__main__"], "__file__", "")
     )
 
 

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TypeAlias
@@ -43,20 +43,21 @@ class EndedRuns:
         self._can_ask: Once[bool] = Once()
         self._checked_at: dict[Run, float] = {}
 
-    def check_soon(self, request: Request) -> None:
-        """Checks the run of an open request in the background, so that nobody has to wait for Flyte."""
-        now, run = time.monotonic(), _run_of(request.origin)
-        if now - self._checked_at.get(run, -_PAUSE) < _PAUSE:
-            return
-        self._checked_at = {each: at for each, at in self._checked_at.items() if now - at < _PAUSE} | {run: now}
-        with suppress(RuntimeError):  # The process is ending.
-            background.submit(partial(self._check, request))
+    def check_soon(self, *requests: Request) -> None:
+        """Checks the runs of open requests in the background, so that nobody has to wait for Flyte."""
+        now = time.monotonic()
+        recent = {run: at for run, at in self._checked_at.items() if now - at < _PAUSE}
+        due = [each for each in requests if _run_of(each.origin) not in recent]
+        self._checked_at = recent | {_run_of(each.origin): now for each in due}
+        if due:
+            with suppress(RuntimeError):  # The process is ending.
+                background.submit(partial(self._check, due))
 
-    async def _check(self, request: Request) -> None:
-        if has_process_ended(request.process):  # It was a script, which has no run on Flyte.
-            await self._close(request)
-        else:
-            await self.close([request])
+    async def _check(self, requests: Sequence[Request]) -> None:
+        for request in requests:
+            if has_process_ended(request.process):  # It was a script, which has no run on Flyte.
+                await self._close(request)
+        await self.close(requests)
 
     async def close(self, requests: Iterable[Request]) -> set[str]:
         """Closes the requests whose run has ended, and returns their IDs."""

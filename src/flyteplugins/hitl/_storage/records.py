@@ -244,6 +244,7 @@ class Request(RequestRecord):
 
     scope: Literal["run"] = "run"
     origin: Origin
+    task: str = ""
     question: Question
     fingerprint: NonEmpty
     occurrence: int = Field(ge=1)

@@ -157,14 +157,11 @@ class WaitableRequest(Generic[T]):
 
         card = display({"text/html": notebook_card(self.link, None)}, raw=True, display_id=True)  # type: ignore[no-untyped-call]
 
-        def update(response: Response) -> None:
-            if response.request_id == self.request.request_id:
-                self.runtime.service.outcome_listeners.remove(update)
-                card.update({"text/html": notebook_card(self.link, response)}, raw=True)
+        async def update() -> None:
+            response = await self.runtime.waiter.outcome(self.request, self.interval)
+            card.update({"text/html": notebook_card(self.link, response)}, raw=True)
 
-        self.runtime.service.outcome_listeners.append(update)
-        # It may be closed already. Then this calls `update`.
-        background.submit(partial(self.runtime.service.response, self.request))
+        background.submit(update)
 
 
 def _event_closed(request: Request, response: Response) -> EventClosed:
@@ -258,6 +255,7 @@ async def create_event(
         request, response = await runtime.service.ask(
             question,
             origin=origin,
+            task=context.task_name(),
             turn=turn,
             occurrence=occurrence,
             idempotency_key=key,

@@ -129,8 +129,9 @@ class OwnRequests:
 class Runtime(ABC):
     """Where events are created, shown and waited for."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: Service, upkeep: Callable[[Sequence[Request]], Awaitable[None]] | None = None) -> None:
         self.service = service
+        self.waiter = Waiter(service, upkeep=upkeep)
         self.open_requests = OwnRequests(service)
         self.retries = Retries()
 
@@ -169,9 +170,8 @@ class ProcessRuntime(Runtime):
     """
 
     def __init__(self, store: Store, settings: Settings, url: str) -> None:
-        super().__init__(Service(store, locks_process=True))
+        super().__init__(Service(store, locks_process=True), self._look_after)
         self.service.outcome_listeners.append(terminal.closed)
-        self._waiter = Waiter(self.service, upkeep=self._look_after)
         self._settings = settings
         self._url = url
         self._lock = threading.Lock()
@@ -246,7 +246,7 @@ class ProcessRuntime(Runtime):
         if self._reads_terminal():
             terminal.begin_wait(self.service, request)
         try:
-            response = await self._waiter.outcome(request, interval, check)
+            response = await self.waiter.outcome(request, interval, check)
         except asyncio.CancelledError:
             self.open_requests.wait_cancelled(request)
             raise
@@ -256,10 +256,11 @@ class ProcessRuntime(Runtime):
         return response
 
     async def _look_after(self, requests: Sequence[Request]) -> None:
-        """Keeps the app on the cluster running during waits, and closes the questions of ended runs."""
+        """Keeps the app on the cluster running and the inbox up to date during waits."""
         if self._served_app is not None:
             await self._served_app.look_after()
         await self._ended_runs.close(requests)
+        await self.service.markers.write_missing()
 
     async def _found(self, run: str) -> str:
         # Fail before starting an app if the store can't be used.
@@ -308,13 +309,13 @@ class ProcessRuntime(Runtime):
 
     async def _last_endpoint(self, app: str) -> str | None:
         """Returns the last known address of an app, by its configured address or its name."""
-        last = await self.service.store.read(_checked_path(app), CheckedEndpoint)
+        last = await self.service.store.read(checked_endpoint_path(app), CheckedEndpoint)
         return None if last is None else last.address
 
     async def _remember(self, app: str, address: str, last: str | None) -> None:
         if address != last:
             record = CheckedEndpoint(nonce=new_nonce(), address=address, checked_at=self.service.clock.now())
-            await self.service.store.overwrite(_checked_path(app), record)
+            await self.service.store.overwrite(checked_endpoint_path(app), record)
 
     async def _embedded_endpoint(self, run: str) -> str:
         path = endpoint_path(run)
@@ -337,7 +338,7 @@ class ProcessRuntime(Runtime):
     def _end(self) -> None:
         if os.getpid() != self._process:
             return  # A fork inherits the exit handler, but not the app and the events.
-        self._waiter.stop()
+        self.waiter.stop()
         run_to_end(self.open_requests.close_all())
         if self._app is not None:
             self._app.stop()
@@ -356,7 +357,8 @@ def _end_by_sigint_after_ctrl_c() -> None:
             exec("raise KeyboardInterrupt")  # noqa: S102
 
 
-def _checked_path(app: str) -> str:
+def checked_endpoint_path(app: str) -> str:
+    """The path of the record with the last known address of an app."""
     return f"endpoints/checked-{hashlib.sha256(app.encode()).hexdigest()[:26]}.json"
 
 

@@ -8,10 +8,10 @@ import hmac
 import os
 import socket
 import sys
-from contextlib import aclosing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple
 from urllib.parse import urlencode
 
 from fastapi import APIRouter, Query
@@ -34,9 +34,9 @@ from .state import EXIT_STACK, proof_of_app, responder_of, state_of
 
 router = APIRouter(default_response_class=HTMLResponse)
 
-_PER_PAGE = 100
-_MAX_WATCHED = 1_000  # An open page notices changes to this many questions, the next deadline first.
-_SEARCH_FROM = 10  # The page has a search if there are this many questions.
+_PER_PAGE = 50
+_MAX_WORDS = 20
+_SEARCH_FROM = 10  # The page has a search and filters if there are this many questions.
 
 _NEXT_SECONDS = 0.5
 """How long to wait for the workflow's next question after an answer, before showing an empty inbox."""
@@ -66,6 +66,21 @@ class Inbox:
         return urlencode({"inbox": self.key})
 
 
+class Search(NamedTuple):
+    """What the reader is looking for: words, a run and a task. Each may be empty."""
+
+    q: str
+    run: str
+    task: str
+
+    def matches(self, request: Request) -> bool:
+        origin, question = request.origin, request.question
+        names = question.name, origin.project, origin.domain, origin.run, request.task
+        text = "\n".join((*names, question.prompt)).lower()
+        has_words = all(word in text for word in self.q.lower().split()[:_MAX_WORDS])
+        return has_words and self.run in ("", origin.run) and self.task in ("", request.task)
+
+
 class InboxState(BaseModel):
     """The reply to the script of an open inbox."""
 
@@ -77,6 +92,12 @@ def inbox_query(connection: HTTPConnection) -> str:
     """What the links of a page need to lead back to the inbox that it was opened from. Begins with `&` if not empty."""
     given = connection.query_params
     return "".join(f"&{urlencode({name: given[name]})}" for name in ("inbox", "later") if name in given)
+
+
+def to_next_question(connection: HTTPConnection, answered: str) -> RedirectResponse:
+    """Redirects to the next question of the inbox, whose page confirms the answer to the one with this ID."""
+    query = urlencode({"answered": answered}) + inbox_query(connection)
+    return RedirectResponse(f"{base_of(connection)}next?{query}", status_code=303)
 
 
 async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
@@ -121,6 +142,8 @@ async def home(
     http_request: HttpRequest,
     inbox: Key = None,
     q: Annotated[str, Query(description="Only show questions that contain these words.")] = "",
+    run: Annotated[str, Query(description="Only show questions of this run.")] = "",
+    task: Annotated[str, Query(description="Only show questions of this task.")] = "",
     after: Annotated[RequestId, Query(description="Only show questions after this one.")] = None,
     closed: Annotated[bool, Query(description="Show closed questions instead.")] = False,
     wait: Annotated[bool, Query(description="Open the next question as soon as it arrives.")] = False,
@@ -133,7 +156,7 @@ async def home(
     if opened.answered is not None:
         state.unconfirmed.discard(opened.answered[0].request_id)
     links = await state.service.links()
-    key, words = links.inbox_key(opened.only.scope), q.lower().split()
+    key, search = links.inbox_key(opened.only.scope), Search(q=q.strip(), run=run, task=task)
     more, version = 0, await _version(http_request, opened.only)
     # Reading many answers takes time and memory, so inboxes take turns.
     await http_request.scope[EXIT_STACK].enter_async_context(state.pages.taken(opened.only.scope))
@@ -144,12 +167,11 @@ async def home(
             rows.append((request, response.model_copy(update={"value": None}), answer))
     else:
         last = await _request(http_request, opened.only, after)
-        only = replace(opened.only, after=last, matches=(lambda each: _contains(each, words)) if words else None)
+        only = replace(opened.only, after=last, matches=search.matches if any(search) else None)
         found = await open_requests(state.service, _PER_PAGE, only)
         rows, more = [(each, None, "") for each in found.requests], found.more
-        for request in found.requests:
-            if state.ended_runs is not None:
-                state.ended_runs.check_soon(request)
+        if state.ended_runs is not None:
+            state.ended_runs.check_soon(*found.requests)
     return await render(
         http_request,
         "inbox.html",
@@ -157,20 +179,17 @@ async def home(
         rows=[(*row, links.token(row[0].request_id)) for row in rows],
         more=more,
         has_runs=opened.only.scope == ALL_RUNS,
-        search=q,
-        has_search=bool(words) or len(rows) + more >= _SEARCH_FROM,
+        search=search,
+        is_filtered=any(search),
+        is_first_page=after is None,
+        is_full=len(rows) == _PER_PAGE,
+        has_search=any(search) or len(rows) + more >= _SEARCH_FROM,
         is_closed=closed,
         opens_next=wait and not rows,
         version=version,
         state_query=urlencode({"scope": opened.only.scope, "key": derive_key(key, STATE)}),
         proof=proof_of_app(key, http_request),
     )
-
-
-def _contains(request: Request, words: list[str]) -> bool:
-    origin, question = request.origin, request.question
-    text = f"{question.name}\n{question.prompt}\n{origin.project}\n{origin.domain}\n{origin.run}".lower()
-    return all(word in text for word in words)
 
 
 @router.get("/next", summary="Open the next question", status_code=303, response_class=RedirectResponse)
@@ -212,14 +231,8 @@ async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "")
 
 async def _version(connection: HTTPConnection, only: InboxFilter) -> str:
     """A hash that changes when a question is asked or closed."""
-    digest, count = hashlib.sha256(), 0
-    async with aclosing(open_ids(state_of(connection).service, only)) as request_ids:
-        async for request_id in request_ids:
-            digest.update(request_id.encode())
-            count += 1
-            if count == _MAX_WATCHED:
-                break
-    return digest.hexdigest()[:16]
+    request_ids = [each async for each in open_ids(state_of(connection).service, only)]
+    return hashlib.sha256("".join(request_ids).encode()).hexdigest()[:16]
 
 
 @router.get("/start/{code}", include_in_schema=False)
@@ -227,7 +240,8 @@ async def start(http_request: HttpRequest, code: str) -> RedirectResponse:
     """Opens the inbox of a script, once and only for the script's user. Others can see the address in `ps`."""
     codes = state_of(http_request).start_codes
     # Root can read everything anyway, and forwards the browser's connections on WSL.
-    if code not in codes or user_of_client(http_request) not in (None, 0, os.getuid()):
+    user = await in_thread(user_of_client, http_request) if code in codes else None
+    if code not in codes or (user and user != os.getuid()):
         raise HTTPException(404)
     return RedirectResponse(f"{base_of(http_request)}next?{urlencode({'inbox': codes.pop(code)})}", status_code=303)
 

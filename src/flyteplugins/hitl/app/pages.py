@@ -21,6 +21,7 @@ from .._types import Channel
 from ..errors import FieldError, InvalidAnswer
 from .api import answer_with
 from .bodies import Access, EditForm, FormAttempt, FormBody, read_form_as
+from .inbox import inbox_query, to_next_question
 from .problems import body_schema
 from .rendering import base_of
 from .reviews import review_page, submitted_decisions
@@ -39,7 +40,7 @@ async def form(
     candidate: Candidate = None,
     item: Annotated[Number, Query(description="For a review: the item to show, from 1.")] = None,
     page: Annotated[Number, Query(description="For a review: the page of the list of items to show.")] = None,
-) -> HTMLResponse:
+) -> HttpResponse:
     """Shows an open question as a form, or a closed one with its outcome. Never answers the question."""
     state = state_of(http_request)
     candidates = state.service.pending_answers(request)
@@ -64,9 +65,12 @@ async def form(
             return await form_page(http_request, request, rejected=own, pending_from=pending_from)
         if latest is not None and is_checking:
             return await check_page(http_request, request, await _with_value(candidates, latest), is_own=False)
+    is_accepted = own is not None and response is not None and own.response.nonce == response.nonce
+    if is_accepted and inbox_query(http_request):
+        return to_next_question(http_request, request.request_id)
     state.unconfirmed.discard(request.request_id)
     error = sent = None
-    if own is not None and (response is None or own.response.nonce != response.nonce):
+    if own is not None and not is_accepted:
         sent = await in_thread(Form(request.question.answer_schema).text, own.response.value)
         error = " ".join(["The workflow rejected it.", *(error.reason for error in own.errors)])
         if response is not None and own.is_open:
@@ -136,4 +140,4 @@ async def back_to_form(
     if request_id is None:
         raise HTTPException(405, headers={"Allow": "POST"})
     page = Access(request_id=request_id, token=token).page
-    return RedirectResponse(f"{base_of(http_request)}{page}", status_code=303)
+    return RedirectResponse(f"{base_of(http_request)}{page}{inbox_query(http_request)}", status_code=303)

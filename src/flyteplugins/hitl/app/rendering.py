@@ -84,9 +84,10 @@ def _rounded(text: str) -> str:
     return f"{number:.6g}" if "e" in text or abs(number) < 1 else f"{number:.6f}".rstrip("0").rstrip(".")
 
 
-def _plain(prompt: str) -> str:
-    """The beginning of a prompt in Markdown as plain text on one line."""
-    return Markup(render_markdown(prompt[:500])).striptags()  # noqa: S704
+def _first_line(prompt: str) -> str:
+    """The first line of a prompt in Markdown, as plain text."""
+    lines = (Markup(line).striptags() for line in render_markdown(prompt[:500]).splitlines())  # noqa: S704
+    return next(filter(None, lines), "")
 
 
 def answer_in_words(response: Response, request: Request) -> str:
@@ -110,7 +111,7 @@ _environment = Environment(
 _template_names = frozenset(_environment.list_templates())
 _environment.filters.update(
     utc=_in_utc,
-    plain=_plain,
+    first_line=_first_line,
     answer_to=answer_in_words,
     key_for=derive_key,
     spoken=label_from_name,

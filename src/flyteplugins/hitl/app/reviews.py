@@ -26,6 +26,7 @@ from .._text import clipped
 from .._types import Status
 from ..errors import FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
+from .inbox import inbox_query
 from .problems import body_schema, wants_json
 from .rendering import markup
 from .state import RequestByToken, responder_of, state_of
@@ -191,7 +192,7 @@ async def decide(http_request: HttpRequest) -> HttpResponse:
         count = review_of(request).count
         others = (*range(number + 1, count), *range(number))
         following = next((each for each in others if each not in review_state.decided), number)
-    return RedirectResponse(f"../{body.page}&item={following + 1}", status_code=303)
+    return RedirectResponse(f"../{body.page}{inbox_query(http_request)}&item={following + 1}", status_code=303)
 
 
 @router.post(

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 from html import escape
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import urlencode
 
 from markupsafe import Markup
 from pydantic import JsonValue
@@ -30,7 +29,7 @@ from .._types import Change
 from ..errors import FieldError, StoreError
 from .bodies import Access, FormBody
 from .files import load_attachments
-from .inbox import inbox_query, opened_inbox
+from .inbox import inbox_query, opened_inbox, to_next_question
 from .rendering import base_of, markup
 from .state import state_of
 
@@ -187,6 +186,8 @@ async def render_question(
     """Renders a page of a question. Its variables are made in another thread, because that may take a while."""
     access = await access_to(connection, request.request_id)
     inbox = await opened_inbox(connection) if access.inbox else None
+    if inbox is not None and inbox.answered is not None:
+        state_of(connection).unconfirmed.discard(inbox.answered[0].request_id)
     async with state_of(connection).pages.taken(request.request_id):
         question = await _load_question(connection, request, access)
 
@@ -203,7 +204,7 @@ def confirmation(connection: HTTPConnection, body: FormBody, taken: Response | C
     if isinstance(taken, Check):
         page += f"&candidate={taken.number}"
     elif inbox:
-        page = f"next?{urlencode({'answered': body.request_id})}"
+        return to_next_question(connection, body.request_id)
     return RedirectResponse(f"{base_of(connection)}{page}{inbox}", status_code=303)
 
 

@@ -30,11 +30,11 @@ from .._flyte.endpoint import is_script_app
 from .._flyte.runs import EndedRuns
 from .._forms.form import Form
 from .._settings import parse_address
-from .._storage.records import Endpoint, Request, Response, path_by_origin, status_of
+from .._storage.records import CheckedEndpoint, Endpoint, Request, Response, path_by_origin, status_of
 from .._storage.store import Store
 from .._text import clean, clean_line, quoted
 from .._types import Status
-from .._workflow.runtime import endpoint_path
+from .._workflow.runtime import checked_endpoint_path, endpoint_path
 from ..errors import HitlError, InvalidParameter, RequestNotFound, StoreUnavailable
 from .session import ExitCode, Session, Terminal, command
 
@@ -289,7 +289,7 @@ _endpoint_option = click.option(
     metavar="URL",
     callback=check_address,
     help="Address of the app. Defaults to FLYTE_HITL_PUBLIC_ADDRESS, then FLYTE_HITL_ENDPOINT, then the app of the "
-    "script that asks.",
+    "script or cluster that asks.",
 )
 
 
@@ -342,11 +342,12 @@ async def _form_url(session: Session, request: Request, endpoint: str | None) ->
 
 
 async def _app_address(session: Session, runs: Sequence[str], endpoint: str | None) -> str:
-    """Finds an app that shows the questions of the store: the configured one, or that of a script."""
+    """Finds an app that shows the questions of the store: the configured one, a script's or the cluster's."""
     address = endpoint or session.settings.public_address or session.settings.endpoint
     links = await session.service.links()
     for run in dict.fromkeys(runs):
         address = address or await script_app(session.service.store, endpoint_path(run), links)
+    address = address or await _cluster_app(session.service.store)
     if address is None:
         raise HitlError(
             "No running app was found. Start one with "
@@ -354,6 +355,15 @@ async def _app_address(session: Session, runs: Sequence[str], endpoint: str | No
             "--endpoint or FLYTE_HITL_ENDPOINT. Or answer here with `flyte hitl answer`."
         )
     return address
+
+
+async def _cluster_app(store: Store) -> str | None:
+    """The address of the app that tasks on a cluster have started for this store."""
+    # Imported here because Flyte's client loads slowly.
+    from .._flyte.serving import app_name
+
+    record = await store.read(checked_endpoint_path(app_name(store.url)), CheckedEndpoint)
+    return None if record is None else record.address
 
 
 async def script_app(store: Store, path: str, links: Links) -> str | None:

@@ -5,6 +5,7 @@ const CHECK_EVERY_MS = 4000;
 const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
 const SOON_MS = 5 * 60 * 1000;
+const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
 const PART_BYTES = 150; // The most that a browser adds to each field of a multipart form.
 
 const zoned = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
@@ -85,7 +86,8 @@ function makeButton(words, action, className = "notice-button") {
 
 // The connection to the app that sent this page. After that app has stopped, another program may listen on the same
 // port, and it must not get the token. So background checks use a key instead, and the page only sends the token after
-// the app has proved that it's still the same. If that fails, checks stop until the reader returns to the page.
+// the app has proved that it's still the same. If that fails for an app on this machine, checks stop until the reader
+// returns to the page. Apps elsewhere come back, so checks continue.
 class Connection extends EventTarget {
   constructor({ state, proof }) {
     super();
@@ -127,7 +129,7 @@ class Connection extends EventTarget {
 
   schedule() {
     clearTimeout(this.timer);
-    if (this.isLost || !this.pause) return;
+    if ((this.isLost && IS_LOCAL) || !this.pause) return;
     this.timer = setTimeout(() => this.recheck(), document.hidden ? this.pauseWhileHidden() : this.pause());
   }
 
@@ -228,6 +230,15 @@ function watchForOutcome(connection) {
   });
 }
 
+// In the inbox, the next question replaces the last one quickly. A double click or a held key must not answer both.
+function ignoreLeftoverInput() {
+  const first = { capture: true, once: true };
+  document.addEventListener("click", (event) => { if (event.detail > 1) event.preventDefault(); }, first);
+  document.addEventListener("keydown", (event) => {
+    if (event.repeat && event.key === "Enter" && !event.target.matches("textarea")) event.preventDefault();
+  });
+}
+
 // Deletes this tab's drafts once the app has the answer.
 function forgetDrafts(question) {
   try {
@@ -239,6 +250,7 @@ function forgetDrafts(question) {
 
 showTimesInTheReadersZone();
 countDown();
+ignoreLeftoverInput();
 const sent = document.querySelector("[data-sent]");
 if (sent) forgetDrafts(sent.dataset.sent);
 const live = document.getElementById("live");

@@ -2,13 +2,14 @@
 "use strict";
 
 {
-  const LOOK_EVERY_MS = 800;
+  const LOOK_EVERY_MS = 500;
   const LOOK_HIDDEN_EVERY_MS = 5000;
   const REFRESH_EVERY_MS = 60000; // Also notices what left no trace in the list, such as a question of a killed script.
   const DAY_MS = 24 * 60 * 60 * 1000;
 
   const place = () => document.getElementById("inbox");
   const questions = () => new Map(Array.from(document.querySelectorAll("[data-question]"), (each) => [each.dataset.question, each]));
+  const { next } = place().dataset;
   let isRefreshing = false;
   let refreshedAt = Date.now();
 
@@ -45,10 +46,14 @@
       const page = new DOMParser().parseFromString(await reply.text(), "text/html");
       const before = questions();
       const focused = document.activeElement?.closest("[data-question]")?.dataset.question;
-      const search = document.getElementById("q");
+      const search = document.getElementById("search");
+      const { activeElement } = document;
       place().replaceWith(document.adoptNode(page.getElementById("inbox")));
-      // Keep what the reader is typing.
-      if (search) document.getElementById("q")?.replaceWith(search);
+      // Let the reader continue typing.
+      if (search?.contains(activeElement)) {
+        document.getElementById("search")?.replaceWith(search);
+        activeElement.focus({ preventScroll: true });
+      }
       document.title = page.title;
       refreshedAt = Date.now();
       const now = questions();
@@ -56,6 +61,8 @@
       showTimesInTheReadersZone();
       showHowLong();
       notify(Array.from(now.values()).filter((entry) => !before.has(entry.dataset.question)));
+    } catch {
+      // The next check tries again.
     } finally {
       isRefreshing = false;
     }
@@ -74,11 +81,11 @@
   showHowLong();
   if (!("closed" in place().dataset)) {
     offerNotifications();
-    warnWhenLost(connection, "The app has stopped. If your script has ended, you’re done here.");
+    warnWhenLost(connection, IS_LOCAL ? "The app has stopped. If your script has ended, you’re done here." : "The app can’t be reached. Reconnecting…");
     connection.addEventListener("state", async ({ detail: { version } }) => {
-      const { next } = place().dataset;
       const isNew = version !== place().dataset.version;
-      if (isNew && next) location.replace(next);
+      // A tab in the background counts and announces new questions. It opens the first when the reader returns.
+      if (next && !document.hidden && (isNew || questions().size)) location.replace(next);
       else if (isNew || Date.now() - refreshedAt > REFRESH_EVERY_MS) await refresh();
     });
     // The search sends the key of the inbox.
