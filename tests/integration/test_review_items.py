@@ -32,7 +32,9 @@ def test_each_row_of_a_data_frame_is_an_item(site: Site, frame: Any) -> None:
 
 
 def test_rows_show_their_labels_and_missing_values(site: Site) -> None:
-    frame = pd.DataFrame({"paid": pd.to_datetime([None, "2026-01-02"])}, index=pd.Index(["Ada", "Bo"], name="customer"))
+    frame = pd.DataFrame(
+        {"paid": pd.to_datetime(["NaT", "2026-01-02"])}, index=pd.Index(["Ada", "Bo"], name="customer")
+    )
     event = hitl.new_review(frame)
 
     assert "CustomerAda Paidnone" in Page(site.client.get(event.form_url).text).text

@@ -153,8 +153,7 @@ async def home(
     if opened is None:
         return await render(http_request, "home.html", version=__version__)
     state = state_of(http_request)
-    if opened.answered is not None:
-        state.unconfirmed.discard(opened.answered[0].request_id)
+    answered = "" if opened.answered is None else opened.answered[0].request_id
     links = await state.service.links()
     key, search = links.inbox_key(opened.only.scope), Search(q=q.strip(), run=run, task=task)
     more, version = 0, await _version(http_request, opened.only)
@@ -187,7 +186,7 @@ async def home(
         is_closed=closed,
         opens_next=wait and not rows,
         version=version,
-        state_query=urlencode({"scope": opened.only.scope, "key": derive_key(key, STATE)}),
+        state_query=urlencode({"scope": opened.only.scope, "key": derive_key(key, STATE), "answered": answered}),
         proof=proof_of_app(key, http_request),
     )
 
@@ -220,11 +219,13 @@ async def next_question(
 
 
 @router.get("/inbox/state", include_in_schema=False, response_class=JSONResponse)
-async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "") -> InboxState:
+async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "", answered: str = "") -> InboxState:
     """Tells an open inbox whether it has changed, and proves that this app sent the page."""
     expected = (await state_of(http_request).service.links()).inbox_key(scope)
     if not hmac.compare_digest(derive_key(expected, STATE).encode(), key.encode(errors="surrogatepass")):
         raise AccessDenied("The key in this address doesn't match the inbox. Open the inbox's link again.")
+    # Only now has the page that confirms the last answer loaded its styles and scripts.
+    state_of(http_request).unconfirmed.discard(answered)
     version = await _version(http_request, _scoped(http_request, scope))
     return InboxState(proof=proof_of_app(expected, http_request), version=version)
 
