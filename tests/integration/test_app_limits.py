@@ -170,9 +170,5 @@ def begun(site: Site, sent: bytes) -> socket.socket:
 
 def memory_of(site: Site) -> int:
     """The peak memory of the app, in bytes."""
-    port = urlsplit(site.url).port
-    for process in Path("/proc").glob("[0-9]*"):
-        if f"flyteplugins.hitl.app\0--port\0{port}\0" in (process / "cmdline").read_text():
-            [peak] = re.findall(r"VmHWM:\s+(\d+) kB", (process / "status").read_text())
-            return int(peak) * 1024
-    raise AssertionError("The app isn't running.")
+    [peak] = re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{site.pid}/status").read_text())
+    return int(peak) * 1024

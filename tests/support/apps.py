@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -11,7 +10,8 @@ from pathlib import Path
 
 import httpx
 
-from tests.support.processes import LOOPBACK, ServerProcess, free_port, server_process
+from tests.support.fork_server import ForkedProcess, start_python
+from tests.support.processes import LOOPBACK, ServerProcess, free_port
 
 
 @dataclass(frozen=True)
@@ -36,6 +36,15 @@ class RunningApp:
         return {"FLYTE_HITL_STORE": self.store, "FLYTE_HITL_ENDPOINT": self.url, "FLYTE_HITL_PROGRESS": "false"}
 
 
+class _ForkedServer(ServerProcess):
+    """Its command consists of the arguments for Python."""
+
+    def _spawn(self, log: int) -> ForkedProcess:
+        return start_python(
+            self._command, output=log, errors=log, environment=self._environment or {}, folder=Path.cwd()
+        )
+
+
 @contextmanager
 def running_app(
     store: str | None, folder: Path, *, environment: Mapping[str, str] | None = None, port: int | None = None
@@ -43,12 +52,11 @@ def running_app(
     """Runs `python -m flyteplugins.hitl.app` until the block ends."""
     port = port or free_port()
     url, log = f"http://{LOOPBACK}:{port}", folder / f"app-{port}.log"
-    command = [sys.executable, "-m", "flyteplugins.hitl.app", "--port", str(port)]
+    command = ["-m", "flyteplugins.hitl.app", "--port", str(port)]
     command += ["--no-default-store"] if store is None else ["--store", store]
-    with server_process(
-        command,
-        ready=lambda: httpx.get(f"{url}/health", timeout=2).status_code == 200,
-        log=log,
-        environment={**os.environ, **(environment or {})},
-    ) as process:
+    process = _ForkedServer(command, log=log, environment={**os.environ, **(environment or {})})
+    try:
+        process.start(lambda: httpx.get(f"{url}/health", timeout=2).status_code == 200)
         yield RunningApp(url, store or "", log, process)
+    finally:
+        process.stop()

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import ctypes
 import functools
 import gc
 import importlib
@@ -31,6 +32,7 @@ from typing import Any
 from tests.support.processes import killed_with_parent
 
 _SECONDS = 180.0
+_PR_SET_PDEATHSIG = 1
 
 # Lists the modules that a script, the app and the commands import.
 _LIST_MODULES = """
@@ -111,6 +113,8 @@ def _server_address() -> str:
     """Starts the server, and returns the path of its socket."""
     folder = tempfile.mkdtemp(prefix="hitl-")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    # The test that happens to start the server may have changed settings.
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("FLYTE")}
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(f"{folder}/socket")
         listener.listen(128)
@@ -119,7 +123,7 @@ def _server_address() -> str:
             stdin=subprocess.DEVNULL,
             pass_fds=[listener.fileno()],
             # Forks don't get the threads of numpy.
-            env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[2]), "OPENBLAS_NUM_THREADS": "1"},
+            env={**environment, "PYTHONPATH": str(Path(__file__).parents[2]), "OPENBLAS_NUM_THREADS": "1"},
             cwd=folder,
             start_new_session=True,
         )
@@ -147,6 +151,7 @@ def _next_command(listener: socket.socket) -> Any:
         if os.fork():
             connection.close()
             continue
+        _end_with_parent()
         listener.close()
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         _, descriptors, _, _ = socket.recv_fds(connection, 1, 2)
@@ -156,10 +161,17 @@ def _next_command(listener: socket.socket) -> Any:
             status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
             connection.sendall(struct.pack("i", status))
             os._exit(0)
+        _end_with_parent()
         os.setsid()
         connection.sendall(struct.pack("i", os.getpid()))
         connection.close()
         return descriptors, *command
+
+
+def _end_with_parent() -> None:
+    """Leaves no app running if the tests are killed."""
+    if sys.platform == "linux":
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
 def _run(descriptors: Sequence[int], command: Sequence[str], environment: Mapping[str, str], folder: str) -> None:

@@ -12,6 +12,10 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from tests.support.fork_server import ForkedProcess
 
 LOOPBACK = "127.0.0.1"
 
@@ -62,7 +66,7 @@ class ServerProcess:
         self._environment = environment
         self._folder = folder
         self._grace = grace
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | ForkedProcess | None = None
 
     @property
     def pid(self) -> int | None:
@@ -72,18 +76,10 @@ class ServerProcess:
     def running(self) -> bool:
         return self._process is not None and self._process.poll() is None
 
-    def start(self, ready: Callable[[], bool], *, limit: float = 30.0) -> None:
+    def start(self, ready: Callable[[], bool], *, limit: float = 90.0) -> None:
         """Starts the server and waits until `ready` returns true. An exception means that it isn't ready yet."""
         with self._log.open("ab") as log:
-            self._process = subprocess.Popen(
-                [*killed_with_parent(), *self._command],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                env=self._environment,
-                cwd=self._folder,
-                start_new_session=True,
-            )
+            self._process = self._spawn(log.fileno())
         deadline = time.monotonic() + limit
         while True:
             with contextlib.suppress(Exception):
@@ -93,6 +89,17 @@ class ServerProcess:
                 self.stop()
                 raise RuntimeError(f"{self._command[0]} didn't start. The end of its log:\n{self.log_tail()}")
             time.sleep(0.05)
+
+    def _spawn(self, log: int) -> subprocess.Popen[bytes] | ForkedProcess:
+        return subprocess.Popen(
+            [*killed_with_parent(), *self._command],
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=subprocess.STDOUT,
+            env=self._environment,
+            cwd=self._folder,
+            start_new_session=True,
+        )
 
     def log_tail(self, lines: int = 40) -> str:
         """Returns the last lines of the log."""

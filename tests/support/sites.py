@@ -116,10 +116,10 @@ class LocalApp(Asker):
 
 @contextmanager
 def local_app(
-    store: str, kind: Callable[..., Service] = Service, settings: Settings | None = None
+    store: str, kind: Callable[..., Service] = Service, settings: Settings | None = None, **configured: Any
 ) -> Iterator[LocalApp]:
     """Runs an app in a thread until the block ends."""
-    app = LocalApp(store, kind, settings)
+    app = LocalApp(store, kind, settings or Settings(**configured))
     try:
         yield app
     finally:
@@ -142,6 +142,7 @@ class Site:
     store: str
     service: Service
     log: Path
+    pid: int | None = None
     client: httpx.Client = field(repr=False)
 
     def ask(self, content: Question | None = None, **details: Any) -> FormLink:
@@ -187,7 +188,14 @@ def running_site(
         running_app(store, folder, environment=environment) as app,
         httpx.Client(base_url=app.url, timeout=30, limits=limits) as client,
     ):
-        yield Site(url=app.url, store=store, service=service or Service(Store.at(store)), log=app.log, client=client)
+        yield Site(
+            url=app.url,
+            store=store,
+            service=service or Service(Store.at(store)),
+            log=app.log,
+            pid=app.process.pid,
+            client=client,
+        )
 
 
 MAX_BODY_BYTES = 100_000
