@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import html
-import os
 import re
 import shlex
 import subprocess
@@ -16,6 +15,7 @@ import pytest
 
 from tests.support.cluster import ROLE, Cluster
 from tests.support.flyte_backend import flyte_backend
+from tests.support.processes import server_process
 from tests.support.scripts import SCRIPTS, Link, clean_environment
 from tests.support.stores import RunningStore, read_objects, use_env
 
@@ -102,9 +102,10 @@ def test_the_log_of_a_task_has_a_command_instead_of_the_link(
     assert done.stdout.strip() == link.url, done.stderr
 
 
-def test_the_app_definition_is_the_same_on_every_machine(tmp_path: Path) -> None:
+def test_the_app_definition_is_the_same_on_every_machine(s3_server: RunningStore, tmp_path: Path) -> None:
     """The order of variables, the folder, the hash seed and the Git repository don't matter."""
-    variables = {"FLYTE_HITL_IDENTITY_HEADER": "X-User", "FLYTE_HITL_MAX_BODY_BYTES": "5", "AWS_REGION": "eu-west-1"}
+    variables = {"FLYTE_HITL_IDENTITY_HEADER": "X-User", "FLYTE_HITL_MAX_BODY_BYTES": "5", "AWS_REGION": "us-east-1"}
+    task = {**s3_server.environment, "FLYTE_HITL_STORE": s3_server.fresh(), "RUN": "r"}
     sent = set()
     for number, order in enumerate([variables.items(), reversed(variables.items())]):
         home = tmp_path / str(number)
@@ -112,15 +113,18 @@ def test_the_app_definition_is_the_same_on_every_machine(tmp_path: Path) -> None
         if number % 2:
             for words in GIT:
                 subprocess.run(["git", *words], cwd=home, check=True)
-        done = subprocess.run(
-            [sys.executable, str(SCRIPTS / "definition_sent.py")],
-            env={**clean_environment(home), **dict(order), "PYTHONHASHSEED": str(number)},
-            cwd=home,
-            check=True,
-            capture_output=True,
-            text=True,
-            timeout=60,
-        )
-        sent.add(done.stdout.splitlines()[-1])
+        with (
+            flyte_backend() as backend,
+            server_process(
+                [sys.executable, str(SCRIPTS / "on_a_cluster.py"), backend.url, s3_server.fresh(), "1"],
+                ready=lambda: bool(backend.apps),
+                log=tmp_path / "task.log",
+                environment={**clean_environment(home), **task, **dict(order), "PYTHONHASHSEED": str(number)},
+                folder=home,
+                grace=0,
+            ),
+        ):
+            sent |= {app.SerializeToString() for app in backend.apps.values()}
+
     assert len(sent) == 1
-    assert os.fsencode("X-User").hex() in sent.pop()
+    assert b"X-User" in sent.pop()

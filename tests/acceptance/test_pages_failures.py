@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, expect
 
-from flyteplugins.hitl._settings import Settings
 from tests.support.browser import accepted, add_comment, check_accessible, send, watched_page
 from tests.support.proxies import FaultProxy, fault_proxy
 from tests.support.sites import LocalApp, local_app
@@ -20,7 +19,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def small_app(tmp_path: Path) -> Iterator[LocalApp]:
     """An app that only accepts short answers."""
-    with local_app(str(tmp_path / "strict"), settings=Settings(max_body_bytes=2000)) as opened:
+    with local_app(str(tmp_path / "strict"), max_body_bytes=2000) as opened:
         yield opened
 
 

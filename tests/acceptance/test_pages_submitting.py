@@ -2,39 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Iterator
-from pathlib import Path
+from collections.abc import Callable
 
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
-from flyteplugins.hitl._events.answers import Check, Submission
-from flyteplugins.hitl._events.links import Credentials
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._storage.records import Request, Response
 from tests.support.browser import accepted, tab_to, watched_page
-from tests.support.sites import LocalApp, local_app
+from tests.support.proxies import Fault, fault_proxy, matching
+from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
-
-
-class SlowService(Service):
-    """Accepts answers slowly, and counts them."""
-
-    sent = 0
-
-    async def answer(self, request: Request, proof: Credentials, submission: Submission) -> Response | Check:
-        self.sent += 1
-        await asyncio.sleep(0.7)
-        return await super().answer(request, proof, submission)
-
-
-@pytest.fixture
-def slow_app(tmp_path: Path) -> Iterator[LocalApp]:
-    """An app that accepts answers slowly."""
-    with local_app(str(tmp_path / "slow"), SlowService) as opened:
-        yield opened
 
 
 def click_twice(page: Page, name: str) -> None:
@@ -51,18 +28,19 @@ def press_twice(page: Page, name: str) -> None:
 
 @pytest.mark.parametrize("impatient", [click_twice, press_twice])
 def test_a_double_click_sends_one_answer(
-    impatient: Callable[[Page, str], None], slow_app: LocalApp, browser: Browser
+    impatient: Callable[[Page, str], None], app: LocalApp, browser: Browser
 ) -> None:
-    request = slow_app.ask(bool)
-    with watched_page(browser, slow_app.endpoint) as watched:
-        slow_app.open(watched.page, request)
-        impatient(watched.page, "Approve")
-
-        expect(accepted(watched.page)).to_be_visible()
-    assert slow_app.value(request) is True
-    assert isinstance(slow_app.service, SlowService)
+    request = app.ask(bool)
+    with fault_proxy(app.port) as proxy:
+        proxy.fail(matching("POST"), Fault.delay(0.7), times=2)
+        link = app.link(request).at(f"http://127.0.0.1:{proxy.port}")
+        with watched_page(browser, link.endpoint) as watched:
+            watched.page.goto(link.url)
+            impatient(watched.page, "Approve")
+            expect(accepted(watched.page)).to_be_visible()
+    assert app.value(request) is True
     # The browser doesn't report a request that the next one cancels.
-    assert slow_app.service.sent == 1
+    assert [method for method, _ in proxy.requests].count("POST") == 1
 
 
 def test_going_back_shows_the_accepted_answer(app: LocalApp, page: Page) -> None:

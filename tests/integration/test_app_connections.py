@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import socket
 import subprocess
 import sys
@@ -12,12 +11,9 @@ from pathlib import Path
 
 import httpx
 import pytest
-from starlette.responses import PlainTextResponse
-from starlette.types import Message, Receive, Scope, Send
 
-from flyteplugins.hitl.app import server
-from flyteplugins.hitl.app.application import BufferingMiddleware
 from tests.support.sites import LocalApp, local_app
+from tests.support.time_limits import shorten
 
 pytestmark = pytest.mark.slow
 
@@ -80,7 +76,7 @@ def test_silent_connections_do_not_use_up_files_or_block_others(tmp_path: Path) 
     ids=["nothing", "half a head", "half a second head", "half a body", "half a chunked body"],
 )
 def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, sent: bytes) -> None:
-    monkeypatch.setattr(server, "SILENT_SECONDS", 0.2)
+    shorten(monkeypatch, silent_client=0.2)
     with local_app(str(tmp_path)) as app:
         assert b"500" not in reply_to(app, sent)
 
@@ -100,24 +96,6 @@ def test_oversized_head_is_rejected(app: LocalApp, sent: bytes) -> None:
     assert reply.count(b"HTTP/1.1") <= 2
     assert b"200 OK" not in reply
     assert httpx.get(f"{app.endpoint}/health").status_code == 200
-
-
-def test_reply_is_sent_after_the_app_is_done() -> None:
-    """Otherwise, a client that doesn't read would keep the app's slots."""
-    events: list[str] = []
-
-    async def app(scope: Scope, receive: Receive, send: Send) -> None:
-        await PlainTextResponse("text")(scope, receive, send)
-        events.append("done")
-
-    async def receive() -> Message:
-        raise AssertionError("The app doesn't read.")
-
-    async def send(message: Message) -> None:
-        events.append(message["type"])
-
-    asyncio.run(BufferingMiddleware(app)({"type": "http"}, receive, send))
-    assert events == ["done", "http.response.start", "http.response.body"]
 
 
 def test_client_can_send_the_next_request_right_after_an_empty_reply(app: LocalApp) -> None:

@@ -33,39 +33,36 @@ def sent_data():
     sentry_sdk.flush()
     return "".join(span.to_json() for span in spans.get_finished_spans()), "".join(envelopes)
 
-import asyncio, sys
+import asyncio, socket, sys
 import httpx
 from fastapi import FastAPI
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl.app.application import create_app
-from tests.support.questions import create_request
+import flyteplugins.hitl as hitl
+from tests.support.records import change_question
 
-async def status(app, path, token):
-    transport = httpx.ASGITransport(app, raise_app_exceptions=False)
-    async with httpx.AsyncClient(transport=transport, base_url="http://app") as client:
-        return (await client.get(path, params={"token": token})).status_code
+scripts_own = FastAPI()
 
-async def main():
-    hitl = Service(Store.at(sys.argv[1]))
-    request = await create_request(hitl)
-    token = (await hitl.links()).token(request.request_id)
-    app, scripts_own = create_app(hitl), FastAPI()
+@scripts_own.get("/of-the-script")
+async def fail():
+    raise RuntimeError("of the script")
 
-    @scripts_own.get("/of-the-script")
-    async def fail():
-        raise RuntimeError("of the script")
+transport = httpx.ASGITransport(scripts_own, raise_app_exceptions=False)
+statuses = [asyncio.run(httpx.AsyncClient(transport=transport).get("http://app/of-the-script")).status_code]
 
-    async def fail_too(*_):
-        raise RuntimeError("of the app")
+hitl.configure(store=sys.argv[1])
+working, broken = hitl.new_event("working", data_type=bool), hitl.new_event("broken", data_type=str)
+change_question(sys.argv[1], broken.request_id, answer_schema={"type": "string", "minLength": "x"})
+secrets = []
+for event in (working, broken):
+    url = httpx.URL(event.form_url)
+    secrets += [url.params["token"], event.response_path]
+    # Sentry would record the request of an HTTP client in this process.
+    with socket.create_connection((url.host, url.port)) as connection:
+        connection.sendall(b"GET %s HTTP/1.0\\r\\nHost: %s\\r\\n\\r\\n" % (url.raw_path, url.netloc))
+        statuses.append(int(connection.makefile("rb").read().split()[1]))
 
-    print(await status(scripts_own, "/of-the-script", ""), await status(app, f"/form/{request.request_id}", token))
-    hitl.opened = fail_too
-    print(await status(app, f"/form/{request.request_id}", token))
-    for sent in sent_data():
-        print("/of-the-script" in sent, token in sent, request.response_path in sent)
-
-asyncio.run(main())
+print(*statuses)
+for sent in sent_data():
+    print("/of-the-script" in sent, any(secret in sent for secret in secrets))
 """
 
 
@@ -74,5 +71,5 @@ def test_traces_and_error_reports_do_not_contain_links(tmp_path: Path) -> None:
 
     done = subprocess.run(command, check=True, capture_output=True, text=True, timeout=60)
 
-    assert done.stdout.split() == ["500", "200", "500", *["True", "False", "False"] * 2]
-    assert "RuntimeError: of the app" in done.stderr, "the error of the app was not logged"
+    assert done.stdout.splitlines()[-3:] == ["500 200 500", "True False", "True False"]
+    assert "Traceback" in done.stderr, "the error of the app was not logged"

@@ -2,27 +2,22 @@
 
 from __future__ import annotations
 
-import re
 import socket
 import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl._version import __version__
-from flyteplugins.hitl.cli import doctor
+from flyteplugins.hitl import __version__
 from tests.support.apps import running_app
 from tests.support.cli import COMMAND, CommandResult, cli_environment, hitl, terminal_command
 from tests.support.processes import free_port
 from tests.support.proxies import Fault, fault_proxy, matching
-from tests.support.questions import FakeClock
-from tests.support.sites import Asker, run
+from tests.support.sites import Asker
 from tests.support.stores import RunningStore, rclone
 
 pytestmark = pytest.mark.slow
@@ -64,7 +59,7 @@ def test_working_setup(local_store: str, tmp_path: Path) -> None:
     assert set(states(done).values()) == {"ok"}
     assert len(done.data["checks"]) == 7
     assert (done.code, done.data["ok"]) == (0, True)
-    assert __version__ in checks(done)[doctor.VERSION]["detail"]
+    assert __version__ in checks(done)["App has the same version"]["detail"]
     # First the checks, then the settings that were changed.
     assert [row[0] for row in plain.rows] == 7 * ["ok"]
     assert "\x1b" not in plain.output
@@ -84,7 +79,7 @@ def test_settings(tmp_path: Path) -> None:
     assert setting(changed, "store") == (str(tmp_path), "FLYTE_HITL_STORE")
     assert setting(changed, "max_characters") == (50, "FLYTE_HITL_MAX_CHARACTERS")
     assert setting(changed, "max_body_bytes")[1] == "default"
-    assert states(default)[doctor.REACHABLE] == "skipped"
+    assert states(default)["Store is reachable"] == "skipped"
     assert default.code == 0
     assert not (tmp_path / ".flyte").exists()
 
@@ -106,9 +101,9 @@ def test_unavailable_store(s3_server: RunningStore) -> None:
 
     assert time.monotonic() - started < MAX_SECONDS
     assert done.code == 1
-    assert states(done)[doctor.REACHABLE] == "failed"
-    assert "FLYTE_HITL_STORE" in checks(done)[doctor.REACHABLE]["fix"]
-    assert states(done)[doctor.CREATE_ONLY] == "skipped"
+    assert states(done)["Store is reachable"] == "failed"
+    assert "FLYTE_HITL_STORE" in checks(done)["Store is reachable"]["fix"]
+    assert states(done)["Store supports create-only writes"] == "skipped"
 
 
 def test_silent_store_and_app(s3_server: RunningStore) -> None:
@@ -123,8 +118,8 @@ def test_silent_store_and_app(s3_server: RunningStore) -> None:
 
     assert time.monotonic() - started < MAX_SECONDS
     assert done.code == 1
-    assert states(done)[doctor.REACHABLE] == "failed"
-    assert states(done)[doctor.APP] == "failed"
+    assert states(done)["Store is reachable"] == "failed"
+    assert states(done)["App is running"] == "failed"
 
 
 def test_store_without_create_only_writes(tmp_path: Path) -> None:
@@ -132,8 +127,8 @@ def test_store_without_create_only_writes(tmp_path: Path) -> None:
         done = hitl("doctor", "--json", store=store.fresh(), **store.environment)
 
     assert done.code == 1
-    assert states(done)[doctor.CREATE_ONLY] == "failed"
-    assert "If-None-Match" in checks(done)[doctor.CREATE_ONLY]["detail"]
+    assert states(done)["Store supports create-only writes"] == "failed"
+    assert "If-None-Match" in checks(done)["Store supports create-only writes"]["detail"]
 
 
 def test_read_only_store(s3_server: RunningStore) -> None:
@@ -143,8 +138,8 @@ def test_read_only_store(s3_server: RunningStore) -> None:
         done = hitl("doctor", "--json", store=url, **proxy.environment(s3_server))
 
     assert done.code == 1
-    assert states(done)[doctor.REACHABLE] == "ok"
-    assert states(done)[doctor.WRITABLE] == "failed"
+    assert states(done)["Store is reachable"] == "ok"
+    assert states(done)["Store is writable"] == "failed"
 
 
 def test_app_with_another_store(tmp_path: Path) -> None:
@@ -155,16 +150,6 @@ def test_app_with_another_store(tmp_path: Path) -> None:
         done = hitl("doctor", "--json", store=here.store, FLYTE_HITL_ENDPOINT=app.url)
 
     assert done.code == 1
-    assert states(done)[doctor.APP] == "ok"
-    assert states(done)[doctor.SAME_STORE] == "failed"
+    assert states(done)["App is running"] == "ok"
+    assert states(done)["App uses the same store"] == "failed"
     assert setting(done, "endpoint") == (app.url, "FLYTE_HITL_ENDPOINT")
-
-
-@pytest.mark.parametrize(("seconds", "expected"), [(-40, r"(39|40) s behind"), (40, r"(39|40) s ahead")])
-def test_wrong_clock(seconds: float, expected: str, local_store: str) -> None:
-    machine = FakeClock(datetime.now(timezone.utc) + timedelta(seconds=seconds))
-
-    finding = run(doctor.check_clock(Store.at(local_store), machine))
-
-    assert finding.state == "warning"
-    assert re.search(expected, finding.detail)

@@ -10,16 +10,19 @@ from typing import Any
 
 import httpx
 import pytest
+from connectrpc.code import Code
+from connectrpc.errors import ConnectError
 from flyte._internal.image_cache import ImageCache
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._events import waiter
-from flyteplugins.hitl._flyte import serving
 from flyteplugins.hitl.errors import AppUnavailable, EventCancelled
 from tests.support.apps import running_app
 from tests.support.cli import hitl as command
 from tests.support.flyte_backend import DEPLOYING, FAILED, AppService, flyte_backend
+from tests.support.sites import local_app
 from tests.support.stores import RunningStore, use_env
+from tests.support.stub_servers import fixed_server
+from tests.support.time_limits import shorten
 from tests.unit.task_contexts import entered, task_context
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
@@ -28,9 +31,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 @pytest.fixture
 def backend(s3_server: RunningStore, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[AppService]:
     """The Flyte backend, called by a task that has `depends_on=[hitl.env]`. The time limits are shorter than usual."""
-    monkeypatch.setattr(waiter, "_UPKEEP_SECONDS", 0.1)
-    monkeypatch.setattr(serving, "_OLD_REPORT_SECONDS", 0.5)
-    monkeypatch.setattr(serving, "_PROBLEM_SECONDS", 1.0)
+    shorten(monkeypatch, pause_between_app_checks=0.1, outdated_app_state=0.5, failing_app=1.0)
     monkeypatch.setenv("FLYTE_HITL_STORE", s3_server.fresh())
     images = ImageCache(image_lookup={"flyte-hitl": "registry.example.org/flyte-hitl:built"})
     with (
@@ -78,18 +79,73 @@ async def test_an_app_that_fails_to_start_ends_all_waits(backend: AppService) ->
     ended = await asyncio.gather(*(event.wait.aio() for event in events), return_exceptions=True)
 
     assert [type(each) for each in ended] == [AppUnavailable] * 2
-    assert "No module named flyteplugins" in str(ended[0])
+    for text in (
+        "does not start. Flyte says: FAILED: No module named flyteplugins",
+        "hitl.image()",
+        "FLYTE_HITL_IMAGE",
+    ):
+        assert text in str(ended[0])
     assert await events[0].status.aio() == "pending"
 
 
-async def test_a_stopped_app_is_restarted(backend: AppService) -> None:
+async def error_of_waiting() -> str:
+    event = await ask()
+    with pytest.raises(AppUnavailable) as caught:
+        await asyncio.wait_for(event.wait.aio(), 60)
+    return str(caught.value)
+
+
+async def test_an_app_with_another_store_is_an_error(
+    backend: AppService, local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with local_app(local_store) as app:
+        monkeypatch.setenv("INTERNAL_APP_ENDPOINT_PATTERN", app.endpoint)
+        message = await error_of_waiting()
+
+    (name,) = backend.apps
+    assert f"The app {name} uses a different store than this workflow" in message
+    assert "FLYTE_HITL_STORE" in message
+
+
+async def test_an_app_that_only_returns_errors_is_an_error(
+    backend: AppService, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Such as one without enough memory."""
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "1")
+    with fixed_server(503) as backend.address:
+        message = await error_of_waiting()
+
+    (name,) = backend.apps
+    assert f"Flyte says that the app {name} is active, but it only returns errors (status 503)" in message
+    assert "set FLYTE_HITL_ENDPOINT to its address and FLYTE_HITL_CHECK_ENDPOINT=false" in message
+
+
+async def test_waiting_survives_an_outage_of_the_backend(backend: AppService) -> None:
+    def fail() -> None:
+        raise ConnectError(Code.UNAVAILABLE, "restarting")
+
+    event = await ask()
+    backend.on_get = fail
+    waiting = asyncio.ensure_future(event.wait.aio())
+
+    done, _ = await asyncio.wait({waiting}, timeout=2)
+    assert not done
+    answer(event)
+    assert await waiting is True
+
+
+async def test_a_stopped_or_deleted_app_is_restarted(backend: AppService) -> None:
     event = await ask()
     waiting = asyncio.ensure_future(event.wait.aio())
     (name,) = backend.apps
-    for _ in range(2):
+    for call in ["update", "create"] * 2:
         backend.calls.clear()
-        backend.stop(name)
-        while f"update {name}" not in backend.calls:
+        if call == "update":
+            backend.stop(name)
+        else:
+            del backend.apps[name]
+        # The call is complete once another one follows.
+        while f"{call} {name}" not in backend.calls[:-1]:
             await asyncio.wait({waiting}, timeout=0.05)
             assert not waiting.done()
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import flyte.io
@@ -12,16 +13,11 @@ import httpx
 import pytest
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._events.history import list_requests, request_path
-from flyteplugins.hitl._events.service import Service, successor_of
-from flyteplugins.hitl._storage.records import Origin
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl._types import Status
-from flyteplugins.hitl.errors import DamagedRecord, RequestNotFound
-from tests.support.questions import answer_request, create_request, question
+from flyteplugins.hitl.errors import DamagedRecord
+from tests.promises.events import flyte_hitl, send_json
+from tests.support.records import read_record, request_path, write_record
 from tests.support.stores import open_store, read_objects
-
-pytestmark = pytest.mark.asyncio
+from tests.unit.task_contexts import entered, task_context
 
 WAIT_SECONDS = 30.0
 OTHER_ID = "b" * 26
@@ -86,6 +82,7 @@ DAMAGED_RESPONSES: dict[str, Callable[[str], bytes]] = {
 
 
 @pytest.mark.parametrize("damaged", DAMAGED_RESPONSES.values(), ids=DAMAGED_RESPONSES)
+@pytest.mark.asyncio
 async def test_wait_raises_for_a_damaged_response(store: str, damaged: Callable[[str], bytes]) -> None:
     event = await hitl.new_event.aio("hit", data_type=int)
     open_store(store).put(event.response_path, damaged(event.request_id))
@@ -96,6 +93,7 @@ async def test_wait_raises_for_a_damaged_response(store: str, damaged: Callable[
     assert event.response_path not in message
 
 
+@pytest.mark.asyncio
 async def test_wait_raises_for_a_value_of_another_type(store: str) -> None:
     event = await hitl.new_event.aio("hit", data_type=int)
     open_store(store).put(event.response_path, response(event.request_id, value="seven"))
@@ -103,6 +101,7 @@ async def test_wait_raises_for_a_value_of_another_type(store: str) -> None:
     assert event.request_id in await error_of_wait(event)
 
 
+@pytest.mark.asyncio
 async def test_the_app_shows_an_error_for_a_damaged_response(store: str) -> None:
     event = await hitl.new_event.aio("hit", data_type=int)
     open_store(store).put(event.response_path, response(OTHER_ID))
@@ -118,6 +117,7 @@ async def test_the_app_shows_an_error_for_a_damaged_response(store: str) -> None
 
 
 @pytest.mark.parametrize("upload", ["../../../../etc/passwd", "/etc/passwd", None])
+@pytest.mark.asyncio
 async def test_a_forged_response_cannot_refer_to_files_outside_its_request(store: str, upload: str | None) -> None:
     event = await hitl.new_event.aio("file", data_type=flyte.io.File)
     value = {"upload": upload, "name": "x", "media_type": "text/plain", "size": 1, "sha256": "0" * 64}
@@ -129,6 +129,7 @@ async def test_a_forged_response_cannot_refer_to_files_outside_its_request(store
 @pytest.mark.parametrize(
     "damaged", [lambda request_id: pending_answer(request_id, response(OTHER_ID)), lambda request_id: b"{}"]
 )
+@pytest.mark.asyncio
 async def test_wait_raises_for_a_damaged_answer_that_it_must_validate(
     store: str, damaged: Callable[[str], bytes]
 ) -> None:
@@ -147,6 +148,7 @@ async def test_wait_raises_for_a_damaged_answer_that_it_must_validate(
     [{"request_id": OTHER_ID}, {"response_path": f"responses/{OTHER_ID[:10]}/{OTHER_ID[10:]}.c.json"}],
     ids=["request_id", "response_path"],
 )
+@pytest.mark.asyncio
 async def test_asking_again_raises_for_a_damaged_request(store: str, changes: dict[str, str]) -> None:
     event = await hitl.new_event.aio("again", data_type=int, idempotency_key="key")
     [path] = [path for path in read_objects(store) if path.startswith("requests/")]
@@ -159,49 +161,40 @@ async def test_asking_again_raises_for_a_damaged_request(store: str, changes: di
         assert (await client.get(event.form_url)).status_code == 500
 
 
-@pytest.mark.parametrize("content", UNREADABLE.values(), ids=UNREADABLE)
-async def test_an_unreadable_request_does_not_affect_others(store: str, content: bytes) -> None:
-    service = Service(Store.at(store))
-    intact = await create_request(service)
-    open_store(store).put(request_path(OTHER_ID), content)
+@pytest.mark.parametrize("content", [*UNREADABLE.values(), None], ids=[*UNREADABLE, "a copy"])
+def test_a_damaged_request_does_not_affect_others(store: str, content: bytes | None) -> None:
+    intact = hitl.new_event("intact", data_type=int, idempotency_key="key")
+    copy = read_objects(store)[request_path(intact.request_id)]
+    damaged_id = intact.request_id[:10] + "b" * 16
+    open_store(store).put(request_path(damaged_id), copy if content is None else content)
 
-    assert await list_requests(service.store) == [intact]
-    with pytest.raises(DamagedRecord, match=request_path(OTHER_ID)):
-        await service.request(OTHER_ID)
-    assert (await answer_request(service, intact)).value is True
+    shown = flyte_hitl("show", damaged_id, store=store)
 
-
-async def test_a_copy_of_a_request_is_not_a_request(store: str) -> None:
-    service = Service(Store.at(store))
-    original = await create_request(service)
-    open_store(store).put(request_path(OTHER_ID), original.to_bytes())
-
-    with pytest.raises((RequestNotFound, DamagedRecord)):
-        await service.request(OTHER_ID)
-    assert await service.request(original.request_id) == original
+    assert shown.code != 0
+    assert request_path(damaged_id) in shown.output
+    assert send_json(intact, 7).status_code == 200
+    # Asking again reads all requests in the folder.
+    assert hitl.new_event("intact", data_type=int, idempotency_key="key").wait() == 7
 
 
-async def test_changing_a_question_ignores_foreign_files_in_its_folder(store: str) -> None:
+def test_changing_a_question_ignores_foreign_files_in_its_folder(store: str, tmp_path: Path) -> None:
     """All requests of a task are in one folder. A changed question replaces the ones that were asked before."""
-    service, objects = Service(Store.at(store)), open_store(store)
-    before = await create_request(service, question(prompt="before"))
-    folder = before.request_id[:10]
-    other_id, forged_id = folder + "a" * 16, folder + "b" * 16
-    other = before.model_copy(
-        update={
-            "request_id": other_id,
-            "response_path": (await service.links()).response_path(other_id),
-            "origin": Origin(run="another", action="a0"),
-        }
-    )
-    forged = before.model_copy(update={"request_id": forged_id, "response_path": "responses/elsewhere.json"})
-    for record in (other, forged):
-        objects.put(request_path(record.request_id), record.to_bytes())
-    objects.put(request_path(folder + "c" * 16), b"{not json")
-    objects.put(f"requests/{folder}/notes.txt", b"notes")
+    with entered(task_context(tmp_path)):
+        before, other = (hitl.new_event(name, data_type=bool, prompt="before") for name in ("review", "other"))
+    record, folder = read_record(store, request_path(before.request_id)), before.request_id[:10]
+    forged_path = f"responses/{folder}/{'b' * 16}.forged.json"
+    of_another_run = {"response_path": other.response_path, "origin": {"run": "another", "action": "a0"}}
+    for request_id, changes in (
+        (other.request_id, of_another_run),
+        (folder + "b" * 16, {"response_path": forged_path}),
+    ):
+        write_record(store, request_path(request_id), **record | changes | {"request_id": request_id})
+    open_store(store).put(request_path(folder + "c" * 16), b"{not json")
+    open_store(store).put(f"requests/{folder}/notes.txt", b"notes")
 
-    after = await create_request(service, question(prompt="after"))
+    with entered(task_context(tmp_path)):
+        after = hitl.new_event("review", data_type=bool, prompt="after")
 
-    assert await successor_of(service, before) == after.request_id
-    assert await service.status(other) is Status.PENDING
-    assert forged.response_path not in read_objects(store)
+    assert flyte_hitl("show", before.request_id, "--json", store=store).data["successor"] == after.request_id
+    assert other.status() == "pending"
+    assert forged_path not in read_objects(store)

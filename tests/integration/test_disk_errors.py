@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import math
 import os
-import resource
 import stat
 import subprocess
 import sys
@@ -18,7 +16,6 @@ import httpx
 import pytest
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._storage import objects
 from flyteplugins.hitl.errors import StoreUnavailable
 
 pytestmark = pytest.mark.asyncio
@@ -130,21 +127,6 @@ async def test_a_full_or_read_only_disk_works_again_later(
     assert await asyncio.wait_for(event.wait.aio(), WAIT_SECONDS) == 1
 
 
-async def test_asking_waits_while_too_many_files_are_open(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(objects, "RETRY_PAUSES", ())
-    backend = objects.Backend.at(str(store))
-    await backend.put("note", b"text", "create")
-    before, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (3, most))
-    try:
-        with pytest.raises(StoreUnavailable, match="Too many open files") as caught:
-            await backend.get("note")
-    finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (before, most))
-
-    assert caught.value.retry_for_seconds == math.inf
-
-
 async def test_error_on_a_file_system_without_hard_links(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def link(*names: Any, **options: Any) -> None:
         raise OSError(errno.EPERM, os.strerror(errno.EPERM))
@@ -159,9 +141,10 @@ HANGING_DISK = """
 import os, threading
 os.environ["FLYTE_HITL_RETRY_SECONDS"] = "1"
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._storage import objects
 
-objects.CALL_SECONDS = 1.0  # Instead of 15.
+import pytest
+from tests.support.time_limits import shorten
+shorten(pytest.MonkeyPatch(), store_call=1.0)
 os.fsync = lambda descriptor: threading.Event().wait()
 try:
     hitl.new_event("hanging", data_type=int)

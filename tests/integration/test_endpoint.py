@@ -4,41 +4,38 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
-import subprocess
-import sys
-import time
 from pathlib import Path
 
 import httpx
 import pytest
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._flyte.endpoint import Answering, EndpointCheck, probe
-from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.errors import AppUnavailable
 from tests.support.apps import running_app
 from tests.support.processes import LOOPBACK, free_port
 from tests.support.proxies import fault_proxy
+from tests.support.records import SOME_TIME, short_hash, write_record
 from tests.support.stores import RunningStore
-from tests.support.stub_servers import endless_server, fixed_server, redirect_server
+from tests.support.stub_servers import fixed_server, redirect_server
 
 pytestmark = pytest.mark.slow
 
 
-async def check(store: str, endpoint: str, *, was_found: bool = False) -> None:
-    service = Service(Store.at(store))
+async def ask(store: str, endpoint: str, *, was_found: bool = False) -> None:
+    """Asks a question. With `was_found`, an earlier workflow has found an app at the endpoint."""
+    if was_found:
+        write_record(store, f"endpoints/checked-{short_hash(endpoint)}.json", address=endpoint, checked_at=SOME_TIME)
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setenv("FLYTE_HITL_STORE", store)
+        monkeypatch.setenv("FLYTE_HITL_ENDPOINT", endpoint)
+        monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "0.01")
+        event = await hitl.new_event.aio("first", data_type=bool)
+    assert event.form_url.startswith(f"{endpoint}/form/")
 
-    async def store_id() -> str:
-        return (await service.links()).store_id()
 
-    await EndpointCheck(store, store_id).check(endpoint, was_found=was_found)
-
-
-async def error_of_check(store: str, endpoint: str, *, was_found: bool = False) -> str:
+async def error_of_asking(store: str, endpoint: str, *, was_found: bool = False) -> str:
     with pytest.raises(AppUnavailable) as caught:
-        await check(store, endpoint, was_found=was_found)
+        await ask(store, endpoint, was_found=was_found)
     return str(caught.value)
 
 
@@ -50,16 +47,10 @@ def warnings(caplog: pytest.LogCaptureFixture) -> pytest.LogCaptureFixture:
 
 
 @pytest.mark.asyncio
-async def test_accepts_an_app_with_the_same_store(local_store: str, tmp_path: Path) -> None:
-    with running_app(local_store, tmp_path) as app:
-        await check(local_store, app.url)
-
-
-@pytest.mark.asyncio
 @pytest.mark.parametrize("was_found", [False, True])
 async def test_rejects_an_app_with_another_store(local_store: str, tmp_path: Path, was_found: bool) -> None:
     with running_app(f"{local_store}-other", tmp_path) as app:
-        message = await error_of_check(local_store, app.url, was_found=was_found)
+        message = await error_of_asking(local_store, app.url, was_found=was_found)
 
     assert f"FLYTE_HITL_ENDPOINT={app.url} uses a different store" in message
     assert f"than this workflow ({local_store})" in message
@@ -72,7 +63,7 @@ async def test_rejects_an_app_that_cannot_reach_its_store(
 ) -> None:
     unreachable = {**s3_server.environment, "AWS_ENDPOINT_URL": f"http://{LOOPBACK}:{free_port()}"}
     with running_app(s3_server.fresh(), tmp_path, environment=unreachable) as app:
-        message = await error_of_check(local_store, app.url)
+        message = await error_of_asking(local_store, app.url)
 
     assert "can't use its store" in message
     assert "FLYTE_HITL_STORE" in message
@@ -111,7 +102,7 @@ async def test_asking_waits_for_the_app_to_start(
 @pytest.mark.parametrize(("status", "body"), [(200, b"<h1>Hello</h1>"), (200, b'{"status": "healthy"}')])
 async def test_rejects_another_kind_of_server(local_store: str, status: int, body: bytes) -> None:
     with fixed_server(status, body) as endpoint:
-        message = await error_of_check(local_store, endpoint)
+        message = await error_of_asking(local_store, endpoint)
 
     assert f"FLYTE_HITL_ENDPOINT={endpoint} (status {status}" in message
 
@@ -123,7 +114,7 @@ async def test_only_warns_about_errors_if_the_app_worked_before(
 ) -> None:
     """An ingress returns 404 while an app is being replaced, and a restarted task must find its question."""
     with fixed_server(status) as endpoint:
-        await check(local_store, endpoint, was_found=True)
+        await ask(local_store, endpoint, was_found=True)
 
     assert f"status {status}" in warnings.text
 
@@ -131,7 +122,7 @@ async def test_only_warns_about_errors_if_the_app_worked_before(
 @pytest.mark.asyncio
 async def test_only_warns_about_a_sign_in_page(local_store: str, warnings: pytest.LogCaptureFixture) -> None:
     with fixed_server(403) as endpoint:
-        await check(local_store, endpoint)
+        await ask(local_store, endpoint)
 
     assert f"FLYTE_HITL_ENDPOINT={endpoint} (status 403)" in warnings.text
     assert "FLYTE_HITL_CHECK_ENDPOINT=false" in warnings.text
@@ -142,7 +133,7 @@ async def test_only_warns_about_a_redirect_to_a_sign_in_page(
     local_store: str, warnings: pytest.LogCaptureFixture
 ) -> None:
     with redirect_server(lambda path: f"https://login.example.org{path}?next=/") as endpoint:
-        await check(local_store, endpoint)
+        await ask(local_store, endpoint)
 
     assert "which redirects to login.example.org), so the workflow can't check" in warnings.text
 
@@ -152,52 +143,26 @@ async def test_follows_a_redirect_to_the_app_and_warns(
     local_store: str, tmp_path: Path, warnings: pytest.LogCaptureFixture
 ) -> None:
     with running_app(local_store, tmp_path) as app, redirect_server(lambda path: f"{app.url}{path}") as endpoint:
-        await check(local_store, endpoint)
-        message = await error_of_check(f"{local_store}-other", endpoint)
+        await ask(local_store, endpoint)
+        message = await error_of_asking(f"{local_store}-other", endpoint)
 
     assert f"FLYTE_HITL_ENDPOINT={endpoint} redirects to {app.url}. Use that address instead" in warnings.text
     assert "uses a different store" in message
 
 
-# Slow servers and proxies
+# Proxies
 
 
-@pytest.mark.parametrize(
-    "beginning", [b"HTTP/1.1 200 OK\r\n\r\n", b"HTTP/1.1 200 OK\r\nX-Header: "], ids=["body", "head"]
-)
-def test_a_slow_reply_does_not_block(beginning: bytes) -> None:
-    """Neither the check nor closing the event loop takes long."""
-    with endless_server(beginning) as endpoint:
-        began = time.monotonic()
-        probed = asyncio.run(probe(endpoint, 0.5))
-        assert time.monotonic() - began < 5
-
-    assert probed.who is Answering.NOBODY
-    assert "no complete answer within 0.5 seconds" in probed.detail
-
-
-def test_local_addresses_bypass_the_web_proxy() -> None:
+@pytest.mark.asyncio
+async def test_local_addresses_bypass_the_web_proxy(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """A proxy returns 503 for names that it doesn't know, which would look like an error of the app."""
-    script = (
-        "import asyncio, sys\n"
-        "from flyteplugins.hitl._flyte.endpoint import probe\n"
-        "for host in sys.argv[1:]:\n"
-        "    print(asyncio.run(probe(f'http://{host}')).detail)\n"
-    )
-    local = ("hitl.flyte.svc.cluster.local", "localhost:1", "[::1]:1")
     with fixed_server(503) as proxy:
-        details = subprocess.run(
-            [sys.executable, "-c", script, "hitl.example.org", *local],
-            env={**os.environ, "http_proxy": proxy, "no_proxy": ""},
-            check=True,
-            capture_output=True,
-            text=True,
-            timeout=60,
-        ).stdout.splitlines()
+        monkeypatch.setenv("http_proxy", proxy)
+        monkeypatch.setenv("no_proxy", "")
 
-    assert details[0] == "status 503"
-    assert len(details) == 4
-    assert not [detail for detail in details[1:] if "status" in detail]
+        assert "(status 503)" in await error_of_asking(local_store, "http://hitl.example.org")
+        for host in ("hitl.flyte.svc.cluster.local", "localhost:1", "[::1]:1"):
+            assert "status" not in await error_of_asking(local_store, f"http://{host}")
 
 
 # Asking

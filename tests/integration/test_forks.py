@@ -12,10 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._settings import Settings
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl.app.embedded import EmbeddedApp
+from tests.support.sites import LocalApp
 
 SCRIPT = """
 import asyncio, json, multiprocessing, sys
@@ -108,8 +105,7 @@ def test_asking_works_if_the_parent_only_imported_the_package(tmp_path: Path) ->
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no forks.")
 @pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")  # From Python 3.12.
 def test_a_fork_does_not_keep_the_port_of_the_app(tmp_path: Path) -> None:
-    app = EmbeddedApp(Service(Store.at(str(tmp_path))), Settings())
-    app.start()
+    app = LocalApp(str(tmp_path))
     worker = multiprocessing.get_context("fork").Process(target=time.sleep, args=(60,))
     worker.start()
     app.stop()

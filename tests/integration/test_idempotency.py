@@ -3,145 +3,156 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 
-from flyteplugins.hitl._events.history import RequestHistory
-from flyteplugins.hitl._events.links import Credentials
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._storage.records import Origin, Question, Request, Response
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl._types import Status
-from flyteplugins.hitl.errors import AccessDenied, RequestClosed, RequestNotFound
-from tests.support.questions import FakeClock, answer_request, create_request, question
+import flyteplugins.hitl as hitl
+from tests.support.apps import running_app
+from tests.support.pages import parse_problem
+from tests.support.records import SOME_TIME, write_record
+from tests.support.sites import LocalApp, local_app
+from tests.unit.task_contexts import ACTION, entered, task_context
 
-pytestmark = pytest.mark.asyncio
-
-HOUR = 3600.0
-A, B = question(prompt="A"), question(prompt="B")
+Attempt = Callable[..., AbstractContextManager[object]]
 
 
-class Restarts:
-    """Uses a new service for each call, as if the process had restarted. So nothing depends on its memory."""
-
-    def __init__(self, url: str) -> None:
-        self.url = url
-        self.clock = FakeClock()
-
-    def service(self) -> Service:
-        return Service(Store.at(self.url), clock=self.clock)
-
-    async def ask(self, content: Question = A, **details: Any) -> Request:
-        return await create_request(self.service(), content, **details)
-
-    async def answer(self, request: Request, value: object = "true", **submission: Any) -> Response:
-        return await answer_request(self.service(), request, value, **submission)
-
-    async def status(self, request: Request) -> Status:
-        return await self.service().status(request)
+@pytest.fixture(autouse=True)
+def app(local_store: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalApp]:
+    """The app of this process's questions."""
+    with local_app(local_store) as running:
+        monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
+        monkeypatch.setenv("FLYTE_HITL_ENDPOINT", running.endpoint)
+        monkeypatch.setenv("FLYTE_HITL_CHECK_ENDPOINT", "false")
+        yield running
 
 
 @pytest.fixture
-def restarts(local_store: str) -> Restarts:
-    return Restarts(local_store)
+def attempt(tmp_path: Path) -> Attempt:
+    """Starts another attempt of the same task."""
+    (tmp_path / "outputs").mkdir()
+    return lambda **changes: entered(task_context(tmp_path, **changes))
 
 
-async def test_each_run_has_its_own_question(restarts: Restarts) -> None:
-    ours = await restarts.ask()
-    theirs = await restarts.ask(origin=Origin(organization="o", project="p", domain="d", run="other", action="a0"))
+def ask(prompt: str = "A", **options: Any) -> hitl.Event[bool]:
+    event: hitl.Event[bool] = hitl.new_event("review", data_type=bool, prompt=prompt, **options)
+    return event
+
+
+def answer(event: hitl.Event[bool], responder: str = "Ada", **fields: object) -> httpx.Response:
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": True, **fields}
+    return httpx.post(event.api_url, json=body, headers={"X-User": responder}, timeout=60)
+
+
+def test_each_run_has_its_own_question(attempt: Attempt) -> None:
+    with attempt():
+        ours = ask()
+    with attempt(action=replace(ACTION, run_name="other")):
+        theirs = ask()
 
     assert theirs.request_id != ours.request_id
-    assert await restarts.status(ours) is Status.PENDING
+    assert ours.status() == "pending"
 
 
-async def test_asking_the_same_twice_in_one_attempt_creates_two_questions(restarts: Restarts) -> None:
-    attempt = RequestHistory()
-    first = await restarts.ask(turn=1, occurrence=1, earlier=attempt)
-    second = await restarts.ask(turn=2, occurrence=2, earlier=attempt)
-    await restarts.answer(first)
+def test_asking_the_same_twice_in_one_attempt_creates_two_questions(attempt: Attempt) -> None:
+    with attempt():
+        first, second = ask(), ask()
+    answer(first).raise_for_status()
 
-    assert await restarts.status(second) is Status.PENDING
-    assert await restarts.ask(turn=1, occurrence=1) == first
-    assert await restarts.ask(turn=2, occurrence=2) == second
-
-
-async def test_an_idempotency_key_identifies_a_question_whatever_the_order(restarts: Restarts) -> None:
-    first = await restarts.ask(turn=1, occurrence=1, idempotency_key="order-7")
-    second = await restarts.ask(turn=2, occurrence=2, idempotency_key="order-8")
-    without_key = await restarts.ask(turn=3, occurrence=3)
-
-    assert len({first.request_id, second.request_id, without_key.request_id}) == 3
-    assert await restarts.ask(turn=9, occurrence=4, idempotency_key="order-7") == first
-    assert await restarts.status(second) is Status.PENDING
+    with attempt():
+        assert [ask().request_id, ask().request_id] == [first.request_id, second.request_id]
+    assert second.status() == "pending"
 
 
-async def test_returning_to_an_answered_question_closes_the_one_asked_in_between(restarts: Restarts) -> None:
-    answered_question = await restarts.ask(A)
-    await restarts.answer(answered_question)
-    in_between = await restarts.ask(B)
+def test_an_idempotency_key_identifies_a_question_whatever_the_order(attempt: Attempt) -> None:
+    with attempt():
+        events = {key: ask(idempotency_key=key) for key in ("order-7", "order-8", None)}
+    assert len({event.request_id for event in events.values()}) == 3
 
-    assert await restarts.ask(A) == answered_question
-    with pytest.raises(RequestClosed):
-        await restarts.answer(in_between)
-
-
-async def test_a_question_closed_because_its_run_ended_is_asked_again(restarts: Restarts) -> None:
-    before = await restarts.ask()
-    await restarts.service().end(before)
-    after = await restarts.ask()
-
-    assert after.request_id != before.request_id
-    assert await restarts.status(before) is Status.CANCELLED
-    assert await restarts.status(after) is Status.PENDING
-    assert await restarts.ask() == after
+    with attempt():
+        for key, event in reversed(events.items()):
+            assert ask(idempotency_key=key).request_id == event.request_id
+    assert [event.status() for event in events.values()] == ["pending"] * 3
 
 
-async def test_a_canceled_question_stays_canceled(restarts: Restarts) -> None:
-    request = await restarts.ask()
-    await restarts.service().cancel(request, "No longer needed.")
+def test_returning_to_an_answered_question_closes_the_one_asked_in_between(attempt: Attempt) -> None:
+    with attempt():
+        answered = ask("A")
+    answer(answered).raise_for_status()
+    with attempt():
+        in_between = ask("B")
 
-    assert await restarts.ask() == request
-    outcome = await restarts.service().response(request)
-    assert outcome is not None
+    with attempt():
+        assert ask("A").request_id == answered.request_id
+    assert answer(in_between).status_code == 409
+
+
+def test_a_question_closed_because_its_run_ended_is_asked_again(attempt: Attempt, local_store: str) -> None:
+    with attempt():
+        before = ask()
+    ended = {"status": "cancelled", "channel": "run_ended", "responded_at": SOME_TIME}
+    write_record(local_store, before.response_path, request_id=before.request_id, **ended)
+
+    with attempt():
+        after = ask()
+
+    assert [before.status(), after.status()] == ["cancelled", "pending"]
+    with attempt():
+        assert ask().request_id == after.request_id
+
+
+def test_a_canceled_question_stays_canceled(attempt: Attempt) -> None:
+    with attempt():
+        ask().cancel("No longer needed.")
+
+    with attempt():
+        again = ask()
+
+    assert "canceled" in parse_problem(answer(again), 409)["detail"]
+    outcome = again.response()
     assert (outcome.status, outcome.comment, outcome.responder) == ("cancelled", "No longer needed.", None)
-    with pytest.raises(RequestClosed, match="canceled"):
-        await restarts.answer(request)
 
 
-async def test_an_accepted_answer_can_be_sent_again_after_the_deadline(restarts: Restarts) -> None:
-    request = await restarts.ask(timeout_seconds=60)
-    first = await restarts.answer(request, "true", idempotency_key="k")
-    restarts.clock.advance(HOUR)
+def test_an_accepted_answer_can_be_sent_again_after_the_deadline(app: LocalApp) -> None:
+    event = ask(timeout_seconds=60)
+    first = answer(event, idempotency_key="k").raise_for_status()
+    app.clock.advance(3600)
 
-    assert await restarts.answer(request, "true", idempotency_key="k") == first
-
-
-@pytest.mark.parametrize("changes", [{"value": "false"}, {"comment": "Really?"}, {"responder": "Bob"}], ids=str)
-async def test_another_answer_with_the_same_key_is_rejected(restarts: Restarts, changes: dict[str, Any]) -> None:
-    request = await restarts.ask()
-    first = await restarts.answer(request, "true", responder="Ada", idempotency_key="k")
-
-    with pytest.raises(RequestClosed) as raised:
-        await restarts.answer(request, **{"value": "true", "responder": "Ada", "idempotency_key": "k"} | changes)
-    assert raised.value.response == first
+    assert answer(event, idempotency_key="k").json() == first.json()
 
 
-async def test_ids_and_links_are_only_valid_in_their_own_store(restarts: Restarts, local_store: str) -> None:
-    other = Restarts(f"{local_store}-other")
-    ours, theirs = await restarts.ask(), await other.ask()
+def test_another_answer_with_the_same_key_is_rejected(
+    local_store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with running_app(local_store, tmp_path, environment={"FLYTE_HITL_IDENTITY_HEADER": "X-User"}) as signed_in:
+        monkeypatch.setenv("FLYTE_HITL_ENDPOINT", signed_in.url)
+        event = ask()
+        answer(event, idempotency_key="k").raise_for_status()
 
-    with pytest.raises(RequestNotFound):
-        await other.service().request(ours.request_id)
-    token = (await restarts.service().links()).token(theirs.request_id)
-    with pytest.raises(AccessDenied):
-        await other.service().authorize(theirs, Credentials(token=token))
+        for changes in ({"value": "false"}, {"comment": "Really?"}, {"responder": "Bob"}):
+            outcome = parse_problem(answer(event, idempotency_key="k", **changes), 409)["outcome"]
+            assert (outcome["value"], outcome["comment"], outcome["responder"]) == (True, "", "Ada")
 
 
-async def test_a_running_process_notices_that_the_store_was_emptied(restarts: Restarts) -> None:
-    service = restarts.service()
-    before = (await service.links_now()).store_id()
-    shutil.rmtree(restarts.url)
-    after = (await restarts.service().links()).store_id()
+def test_ids_and_links_are_only_valid_in_their_own_store(app: LocalApp) -> None:
+    with local_app(f"{app.store}-other") as other:
+        ours, theirs = app.link(app.ask()), other.link(other.ask())
 
-    assert (await service.links_now()).store_id() == after != before
+        assert httpx.get(ours.at(other.endpoint).url, timeout=60).status_code == 404
+        assert httpx.get(theirs.url.replace(theirs.token, ours.token), timeout=60).status_code == 403
+
+
+def test_a_running_app_notices_that_the_store_was_emptied(app: LocalApp) -> None:
+    def store_id(of: LocalApp) -> object:
+        return httpx.get(f"{of.endpoint}/ready", timeout=60).json()["store"]
+
+    before = store_id(app)
+    shutil.rmtree(app.store)
+
+    with local_app(app.store) as new:
+        assert store_id(new) == store_id(app) != before

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from datetime import datetime, timedelta
 
 import pytest
 
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
+from flyteplugins.hitl.cli import doctor
 from flyteplugins.hitl.errors import RequestClosed
 from tests.support.questions import answer_request, create_request, question
 
@@ -64,3 +66,12 @@ async def test_correcting_a_clock_does_not_close_a_question_early(store_url: str
 
     assert await app.settle(request) is None
     assert (await answer_request(app, request, "7")).status == "completed"
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(-40, r"(39|40) s behind"), (40, r"(39|40) s ahead")])
+async def test_the_doctor_measures_a_wrong_clock(seconds: float, expected: str, local_store: str) -> None:
+
+    finding = await doctor.check_clock(Store.at(local_store), WrongClock(seconds / 60))
+
+    assert finding.state == "warning"
+    assert re.search(expected, finding.detail)

@@ -1,14 +1,20 @@
-"""URLs of stores, and append-only logs."""
+"""URLs, timeouts and errors of stores, and append-only logs."""
 
 from __future__ import annotations
 
+import math
+import resource
 from pathlib import Path
 
 import pytest
+from obstore.store import S3Store
 
+from flyteplugins.hitl._flyte.context import open_store
+from flyteplugins.hitl._settings import Settings
+from flyteplugins.hitl._storage import objects
 from flyteplugins.hitl._storage.objects import Backend, folder_at, url_problem, without_secrets
 from flyteplugins.hitl._storage.store import AppendOnlyLog, Store
-from flyteplugins.hitl.errors import InvalidParameter
+from flyteplugins.hitl.errors import InvalidParameter, StoreUnavailable
 from tests.support.fake_stores import Note, note
 
 
@@ -46,6 +52,34 @@ def test_mistyped_urls_are_rejected(url: str, tmp_path: Path, monkeypatch: pytes
 def test_folders(folder: str) -> None:
     assert url_problem(folder) is None
     assert folder_at(folder) is not None
+
+
+def test_flytes_settings_do_not_change_the_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FLYTE_AWS_ENDPOINT", "http://127.0.0.1:1")
+
+    backend = open_store("s3://bucket/hitl", Settings()).backend.store
+
+    assert isinstance(backend, S3Store)
+    assert backend.client_options is not None
+    assert backend.client_options["timeout"] == "5s"
+    assert backend.retry_config is not None
+    assert backend.retry_config["max_retries"] == 2
+
+
+@pytest.mark.asyncio
+async def test_too_many_open_files_are_a_temporary_error(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(objects, "RETRY_PAUSES", ())
+    backend = Backend.at(local_store)
+    await backend.put("note", b"text", "create")
+    before, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (3, most))
+    try:
+        with pytest.raises(StoreUnavailable, match="Too many open files") as caught:
+            await backend.get("note")
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (before, most))
+
+    assert caught.value.retry_for_seconds == math.inf
 
 
 async def filled(folder: Path, length: int) -> AppendOnlyLog[Note]:

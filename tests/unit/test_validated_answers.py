@@ -56,10 +56,6 @@ class Restarts:
         assert found is not None
         return found
 
-    async def until_validated(self, request: Request, number: int) -> Check:
-        """Waits until an answer has a verdict."""
-        return await self._until(request, number, lambda check: check.verdict is not None)
-
     async def until_validating(self, request: Request, number: int) -> Check:
         """Waits until the workflow reports that it is validating an answer."""
         return await self._until(request, number, lambda check: check.state == "checking")
@@ -124,23 +120,6 @@ class Endless:
 
 
 # Rejecting and accepting
-
-
-async def test_after_a_rejected_answer_the_next_one_can_be_accepted(restarts: Restarts) -> None:
-    request, check = await restarts.ask(), Even()
-    async with restarts.waiting(request, check) as workflow:
-        first = await restarts.submit(request, "3")
-        assert first.state == "pending"
-        rejected = await restarts.until_validated(request, first.number)
-        assert (rejected.state, [error.reason for error in rejected.errors]) == ("rejected", ["3 is odd."])
-        assert not workflow.done()
-
-        second = await restarts.submit(request, "4", comment="as agreed", responder="Ada")
-        outcome = await asyncio.wait_for(workflow, 20)
-
-    assert outcome == second.response == await restarts.service().response(request)
-    assert (outcome.value, outcome.comment, outcome.responder) == (4, "as agreed", "Ada")
-    assert check.validated == [3, 4]
 
 
 async def test_answers_are_validated_in_order_until_one_is_accepted(
@@ -278,15 +257,6 @@ async def test_an_answer_sent_many_times_at_once_is_stored_once(restarts: Restar
 
     assert len({check.number for check in checks[:5]}) == 1
     assert {check.number for check in checks} == set(range(3, 9))
-
-
-async def test_another_answer_with_the_same_key_is_rejected(restarts: Restarts) -> None:
-    request = await restarts.ask()
-    await restarts.submit(request, 3, idempotency_key="k")
-
-    with pytest.raises(InvalidAnswer) as raised:
-        await restarts.submit(request, 4, idempotency_key="k")
-    assert [error.field for error in raised.value.errors] == ["idempotency_key"]
 
 
 async def test_the_rate_of_answers_is_limited(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:

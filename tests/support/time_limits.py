@@ -1,0 +1,21 @@
+"""Shorten the time limits that no setting changes, so that tests don't wait for minutes."""
+
+from __future__ import annotations
+
+import pytest
+
+_CONSTANTS = {
+    "store_call": "_storage.objects.CALL_SECONDS",
+    "pause_between_retries": "_events.waiter._LONGEST_PAUSE",
+    "pause_between_app_checks": "_events.waiter._UPKEEP_SECONDS",
+    "outdated_app_state": "_flyte.serving._OLD_REPORT_SECONDS",
+    "failing_app": "_flyte.serving._PROBLEM_SECONDS",
+    "abandoned_question": "_workflow.runtime._GRACE_SECONDS",
+    "silent_client": "app.server.SILENT_SECONDS",
+}
+
+
+def shorten(monkeypatch: pytest.MonkeyPatch, **seconds: float) -> None:
+    """Sets time limits in this process until the test ends."""
+    for name, limit in seconds.items():
+        monkeypatch.setattr(f"flyteplugins.hitl.{_CONSTANTS[name]}", limit)

@@ -1,0 +1,46 @@
+"""Slow servers don't block a workflow, and slow clients don't block the app."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+
+import pytest
+from starlette.responses import PlainTextResponse
+from starlette.types import Message, Receive, Scope, Send
+
+from flyteplugins.hitl._flyte.endpoint import Answering, probe
+from flyteplugins.hitl.app.application import BufferingMiddleware
+from tests.support.stub_servers import endless_server
+
+
+@pytest.mark.parametrize(
+    "beginning", [b"HTTP/1.1 200 OK\r\n\r\n", b"HTTP/1.1 200 OK\r\nX-Header: "], ids=["body", "head"]
+)
+def test_a_slow_reply_does_not_block(beginning: bytes) -> None:
+    """Neither the check nor closing the event loop takes long."""
+    with endless_server(beginning) as endpoint:
+        began = time.monotonic()
+        probed = asyncio.run(probe(endpoint, 0.5))
+        assert time.monotonic() - began < 5
+
+    assert probed.who is Answering.NOBODY
+    assert "no complete answer within 0.5 seconds" in probed.detail
+
+
+def test_reply_is_sent_after_the_app_is_done() -> None:
+    """Otherwise, a client that doesn't read would keep the app's slots."""
+    events: list[str] = []
+
+    async def app(scope: Scope, receive: Receive, send: Send) -> None:
+        await PlainTextResponse("text")(scope, receive, send)
+        events.append("done")
+
+    async def receive() -> Message:
+        raise AssertionError("The app doesn't read.")
+
+    async def send(message: Message) -> None:
+        events.append(message["type"])
+
+    asyncio.run(BufferingMiddleware(app)({"type": "http"}, receive, send))
+    assert events == ["done", "http.response.start", "http.response.body"]
