@@ -78,6 +78,7 @@ nav:
       - Restarts: how-to/restarts.md
       - Validate answers: how-to/validate-answers.md
   - Answer:
+      - Get people's attention: how-to/notifications.md
       - The inbox: how-to/inbox.md
       - In the terminal: how-to/answer-in-the-terminal.md
       - On the command line: how-to/answer-on-the-command-line.md

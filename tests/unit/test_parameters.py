@@ -12,13 +12,13 @@ import pytest
 from flyteplugins.hitl._workflow.requests import (
     MAX_NAME_CHARACTERS,
     MAX_PROMPT_CHARACTERS,
+    checked_function,
     checked_interval,
     checked_key,
     checked_name,
     checked_prompt,
     checked_scope,
     checked_timeout,
-    checked_validate,
 )
 from flyteplugins.hitl.errors import InvalidParameter
 
@@ -29,7 +29,7 @@ CHECKS: dict[str, Callable[[Any], object]] = {
     "timeout_seconds": checked_timeout,
     "poll_interval_seconds": checked_interval,
     "idempotency_key": checked_key,
-    "validate": checked_validate,
+    "validate": lambda value: checked_function("validate", value, "the answer"),
 }
 
 
@@ -113,7 +113,7 @@ class CalledAsync:
     ids=["plain", "default", "any", "object", "method", "in C"],
 )
 def test_validate_takes_any_callable_with_one_argument(validate: Callable[..., object]) -> None:
-    assert checked_validate(validate) is validate
+    assert checked_function("validate", validate, "the answer") is validate
 
 
 @pytest.mark.parametrize(
@@ -123,4 +123,4 @@ def test_validate_takes_any_callable_with_one_argument(validate: Callable[..., o
 )
 def test_validate_with_other_parameters_is_an_error(validate: Callable[..., object]) -> None:
     with pytest.raises(InvalidParameter, match=r"^`validate=.* can't be called with the answer alone: .*one argument"):
-        checked_validate(validate)
+        checked_function("validate", validate, "the answer")

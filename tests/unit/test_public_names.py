@@ -29,6 +29,9 @@ ADDED_PARAMETERS = {
     "validate": None,
     "on_timeout": UNSET,
     "idempotency_key": None,
+    "notify": None,
+    "remind_after": None,
+    "on_asked": None,
 }
 
 ROOT = Path(hitl.__file__).parent

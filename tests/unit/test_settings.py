@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from pydantic import SecretStr
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl._flyte.context import open_store
@@ -36,6 +37,7 @@ def test_every_setting_has_a_variable() -> None:
         "store": "s3://bucket/hitl",
         "endpoint": "https://hitl.example.org",
         "identity_header": "X-Forwarded-User",
+        "notify": "json://example.org",
         "max_characters": 10,
         "max_body_bytes": 2000,
         "max_upload_bytes": 3000,
@@ -55,7 +57,8 @@ def test_every_setting_has_a_variable() -> None:
 
     assert list(given) == [each.name for each in fields(Settings)]
     assert read() == Settings()
-    assert read(**{name.upper(): str(value) for name, value in given.items()}) == Settings(**given)
+    expected: dict[str, Any] = {**given, "notify": SecretStr(given["notify"])}
+    assert read(**{name.upper(): str(value) for name, value in given.items()}) == Settings(**expected)
 
 
 def test_the_documentation_lists_all_settings() -> None:

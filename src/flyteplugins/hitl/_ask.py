@@ -20,6 +20,7 @@ from typing import (
     overload,
 )
 
+import flyte
 import typing_extensions
 from pydantic import Field
 from typing_extensions import TypedDict, Unpack
@@ -41,6 +42,9 @@ Duration = int | float | timedelta
 
 Labels = Sequence[str] | Mapping[Any, str]
 """Labels for choices: a list in the same order, or a dict from choice to label."""
+
+Notify = str | flyte.Secret | Sequence[str | flyte.Secret]
+"""Where to send messages: Apprise URLs, or secrets that contain them."""
 
 
 class Event(Generic[T]):
@@ -175,6 +179,9 @@ async def new_event(
     validate: Callable[[Any], object] | None = None,
     on_timeout: Any = UNSET,
     idempotency_key: str | None = None,
+    notify: Notify | None = None,
+    remind_after: Duration | None = None,
+    on_asked: Callable[[Event[Any]], object] | None = None,
 ) -> Event[Any]:
     """Asks a person a question and returns immediately. Call `event.wait()` to get the answer.
 
@@ -207,6 +214,12 @@ async def new_event(
         on_timeout: The value that `wait` returns if nobody answers in time, instead of raising `TimeoutError`.
         idempotency_key: Identifies the request if a task asks several questions with the same name. By default, their
             order does. Outside of a task, it lets a later process find the same request.
+        notify: Where to send a message with the link: an Apprise URL such as `slack://…`, a `flyte.Secret` that
+            contains one, or a list of these. It replaces the `notify` setting, so `[]` sends nothing. Needs
+            `flyteplugins-hitl[notify]`. A failed delivery never fails the question.
+        remind_after: How long after the message to send one reminder, in seconds or as a `timedelta`.
+        on_asked: A function, plain or async, that is called with the event in the background. Once it has returned, a
+            restarted task doesn't call it again. If it raises an exception, the question stays open.
 
     Returns:
         The event.
@@ -239,6 +252,9 @@ class EventOptions(TypedDict, total=False):
     show: object
     on_timeout: Any
     idempotency_key: str | None
+    notify: Notify | None
+    remind_after: Duration | None
+    on_asked: Callable[[Event[Any]], object] | None
 
 
 @SyncAsync
@@ -509,6 +525,9 @@ async def review(
     poll_interval_seconds: Duration = 5,
     on_timeout: Any = UNSET,
     idempotency_key: str | None = None,
+    notify: Notify | None = None,
+    remind_after: Duration | None = None,
+    on_asked: Callable[[Event[Any]], object] | None = None,
 ) -> list[Any]:
     """Asks a person for a decision on each item, in one request, and waits for all of them.
 
@@ -534,6 +553,9 @@ async def review(
         poll_interval_seconds: Maximum time between store checks, in seconds or as a `timedelta`.
         on_timeout: The list to return if nobody submits in time, instead of raising `TimeoutError`.
         idempotency_key: See `new_event`.
+        notify: See `new_event`.
+        remind_after: See `new_event`.
+        on_asked: See `new_event`.
 
     Returns:
         The decisions, in the order of the items.

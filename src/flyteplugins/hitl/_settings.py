@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
 
+from pydantic import SecretStr
+
 from ._text import short_repr
 from .errors import InvalidParameter
 
@@ -42,6 +44,7 @@ class Settings:
     store: str | None = None
     endpoint: str | None = None
     identity_header: str | None = None
+    notify: SecretStr | None = None
     max_characters: int = 100_000
     # Percent-encoding takes up to 12 bytes per character. So a text that is a bit too long still gets through, and
     # people see the form with an error, not a bare error about the body.
@@ -100,6 +103,11 @@ def apply_configure(values: Mapping[str, object]) -> None:
         InvalidParameter: A value is invalid. Then nothing changes.
     """
     global _configured
+    if not isinstance(values.get("notify"), str | None):
+        raise InvalidParameter(
+            "hitl.configure: `notify` isn't text. Pass Apprise URLs, separated by spaces. For a secret, add "
+            f'`flyte.Secret(..., as_env_var="{variable_of("notify")}")` to the `secrets=` of your tasks instead.'
+        )
     configured = {**_configured, **{name: str(value) for name, value in values.items() if value is not None}}
     _read({}, configured)
     _configured = configured
@@ -204,6 +212,7 @@ _PARSERS: Mapping[str, Parser] = {
     "store": _store,
     "endpoint": parse_address,
     "identity_header": _text,
+    "notify": lambda where, text: SecretStr(text),
     "max_characters": _whole(Settings.max_characters),
     "max_body_bytes": _whole(Settings.max_body_bytes),
     "max_upload_bytes": _whole(Settings.max_upload_bytes),

@@ -140,7 +140,7 @@ class Links:
         """The key in links to an inbox.
 
         Args:
-            scope: The ID of a run, or `ALL_RUNS`.
+            scope: The ID of a run or a message, or `ALL_RUNS`.
         """
         return f"{scope}.{self._signer.get_signature(f'inbox {scope}').decode()}"
 

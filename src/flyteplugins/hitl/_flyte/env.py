@@ -188,6 +188,7 @@ def configure(
     store: str | None = None,
     endpoint: str | None = None,
     identity_header: str | None = None,
+    notify: str | None = None,
     max_characters: int | None = None,
     max_body_bytes: int | None = None,
     max_upload_bytes: int | None = None,
@@ -214,6 +215,8 @@ def configure(
         store: The URL of the store, such as `s3://bucket/hitl`, or a folder.
         endpoint: The address of a running app, as the workflow reaches it. By default, one is started.
         identity_header: The request header in which a trusted proxy passes the name of the signed-in user.
+        notify: Where to send a message about each question without its own `notify=`: Apprise URLs, separated by
+            spaces. If they contain passwords, set `FLYTE_HITL_NOTIFY` from a secret instead.
         max_characters: The maximum length of a `str` answer.
         max_body_bytes: The maximum size of a request to the app without files, in bytes.
         max_upload_bytes: The maximum size of an uploaded file, in bytes.

@@ -13,7 +13,7 @@ from pydantic import JsonValue
 
 from .._types import KIND, Change
 from .choices import VARIANT
-from .field_type import FieldContext, FormattedValue, FormField, Leaves, TextType, field_type_of
+from .field_type import Choice, FieldContext, FormattedValue, FormField, Leaves, TextType, field_type_of
 from .files import FileField, FileType
 from .scalars import HIDDEN, SECRET_FORMAT, SecretType
 from .schema import Node, limited_time, subschemas
@@ -148,6 +148,16 @@ class Form:
     @property
     def takes_secrets(self) -> bool:
         return any(part.get("format") == SECRET_FORMAT for part in subschemas(self._schema))
+
+    def choices(self) -> Sequence[Choice]:
+        """The choices of a question that asks for yes or no, an approval or one option. Otherwise empty."""
+        return self.field(self.blank()).choices if self.kind in ("bool", "approval", "choice") else ()
+
+    def with_choice(self, entries: FormEntries, choice: Choice) -> FormEntries:
+        """Selects one of `choices`, and keeps the other entries."""
+        field = self.field(entries)
+        name = field.members[0].name if self.kind == "approval" else field.name
+        return FormEntries([*(pair for pair in entries if pair[0] != name), (name, choice.key)])
 
     def secret_names(self, entries: FormEntries) -> frozenset[str]:
         if not self.takes_secrets:

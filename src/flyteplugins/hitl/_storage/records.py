@@ -349,6 +349,32 @@ class Snapshot(Record):
         return path.endswith(f"/{self.number:08d}.json")
 
 
+# Notifications
+
+DeliveryKind = Literal["message", "reminder", "on_asked"]
+
+
+class Delivery(RequestRecord):
+    """How a notification to one recipient went. It never contains the address."""
+
+    kind: DeliveryKind
+    service: str
+    error: str | None = None
+    attempted_at: UtcDatetime
+
+    @property
+    def in_words(self) -> str:
+        if self.kind == "on_asked":
+            return f"The on_asked function failed. {self.error}" if self.error else "The on_asked function ran"
+        return f"{self.service} {self.kind} " + (f"failed. {self.error}" if self.error else "sent")
+
+
+class Message(Record):
+    """The questions of a message that was about several. Its link opens an inbox with only these."""
+
+    request_ids: tuple[str, ...]
+
+
 # Everything else
 
 

@@ -48,6 +48,7 @@ from ..errors import (
     FieldError,
     InvalidParameter,
 )
+from .notifications import checked_addresses
 from .runtime import Runtime, current_runtime
 
 T = TypeVar("T")
@@ -209,12 +210,17 @@ async def create_event(
     timeout_seconds: object,
     poll_interval_seconds: object,
     idempotency_key: object,
+    notify: object,
+    remind_after: object,
+    on_asked: object,
     initial: Initial | None = None,
     review: Review | None = None,
     items: Sequence[Items] = (),
 ) -> Event[Any]:
     """Creates a request, or finds it if it was created before. Retries during outages."""
-    check, key = checked_validate(validate), checked_key(idempotency_key)
+    check, key = checked_function("validate", validate, "the answer"), checked_key(idempotency_key)
+    addresses, reminder = checked_addresses(notify), checked_reminder(remind_after)
+    callback = checked_function("on_asked", on_asked, "the event")
     timeout, interval = checked_timeout(timeout_seconds), checked_interval(poll_interval_seconds)
     if on_timeout is not UNSET:
         answer = await in_daemon_thread(answer.with_fallback, on_timeout)
@@ -274,6 +280,10 @@ async def create_event(
     )
     event = Event(WaitableRequest(link=link, answer=answer, runtime=runtime, interval=interval, validate=check))
     await runtime.announce(event, link, answer, response)
+    if response is None and runtime.notifier is not None:
+        runtime.notifier.notify(link, addresses, reminder)
+        if callback is not None:
+            runtime.notifier.call(callback, event, request)
     return event
 
 
@@ -333,6 +343,10 @@ def checked_interval(interval: object) -> float:
     return _checked_seconds("poll_interval_seconds", interval, "Pass seconds above zero, or a timedelta.")
 
 
+def checked_reminder(delay: object) -> float | None:
+    return None if delay is None else _checked_seconds("remind_after", delay, "Pass seconds or a timedelta.")
+
+
 def checked_key(key: object) -> str | None:
     if key is None:
         return None
@@ -342,24 +356,24 @@ def checked_key(key: object) -> str | None:
     return text
 
 
-def checked_validate(validate: object) -> Callable[[Any], object] | None:
-    if validate is None:
+def checked_function(parameter: str, function: object, argument: str) -> Callable[[Any], object] | None:
+    if function is None:
         return None
-    if not callable(validate):
+    # `on_asked` may be the URL of a webhook, or a `partial` with one.
+    given = parameter if parameter == "on_asked" else f"{parameter}={short_repr(function)}"
+    if not callable(function):
         raise InvalidParameter(
-            f"`validate={short_repr(validate)}` is {type_of(validate)}. Pass a function, plain or async, that takes "
-            "the answer."
+            f"`{given}` is {type_of(function)}. Pass a function, plain or async, that takes {argument}."
         )
     try:
-        inspect.signature(validate).bind("the answer")
+        inspect.signature(function).bind(argument)
     except TypeError as error:
         raise InvalidParameter(
-            f"`validate={short_repr(validate)}` can't be called with the answer alone: {error}. Pass a function of "
-            "one argument."
+            f"`{given}` can't be called with {argument} alone: {error}. Pass a function of one argument."
         ) from None
     except ValueError:
         pass  # Some functions written in C have no signature.
-    return validate
+    return function
 
 
 def _checked_text(parameter: str, value: object, limit: int) -> str:

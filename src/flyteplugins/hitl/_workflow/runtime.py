@@ -32,6 +32,7 @@ from .._storage.records import CheckedEndpoint, Endpoint, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import clean_line
 from ..errors import AppUnavailable, HitlError
+from .notifications import Notifier
 from .terminal import ending_in_words, question_for_log, terminal
 
 if TYPE_CHECKING:
@@ -134,6 +135,7 @@ class Runtime(ABC):
         self.waiter = Waiter(service, upkeep=upkeep)
         self.open_requests = OwnRequests(service)
         self.retries = Retries()
+        self.notifier: Notifier | None = None  # The test kit has none, so tests never send anything.
 
     @abstractmethod
     async def endpoint(self, run: str, is_answered: Callable[[], Awaitable[bool]]) -> str:
@@ -171,6 +173,7 @@ class ProcessRuntime(Runtime):
 
     def __init__(self, store: Store, settings: Settings, url: str) -> None:
         super().__init__(Service(store, locks_process=True), self._look_after)
+        self.notifier = Notifier(self.service)
         self.service.outcome_listeners.append(terminal.closed)
         self._settings = settings
         self._url = url

@@ -22,6 +22,7 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 
 from .._concurrency import in_thread
+from .._events.deliveries import requests_in_message
 from .._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_ids, open_requests
 from .._events.links import ALL_RUNS, STATE, derive_key
 from .._storage.records import Request, Response
@@ -114,7 +115,7 @@ async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
     elif key is None:
         return None
     else:
-        only = _scoped(connection, (await state.service.links()).inbox_scope(key))
+        only = await _scoped(connection, (await state.service.links()).inbox_scope(key))
     later = await _request(connection, only, given.get("later"))
     answered = await _request(connection, only, given.get("answered"))
     response = None if answered is None else await state.service.response(answered)
@@ -122,8 +123,9 @@ async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
     return Inbox(key=key, only=only, later=later, answered=pair)
 
 
-def _scoped(connection: HTTPConnection, scope: str) -> InboxFilter:
-    return InboxFilter(scope=scope, own=frozenset(state_of(connection).service.keyed_requests[scope]))
+async def _scoped(connection: HTTPConnection, scope: str) -> InboxFilter:
+    service = state_of(connection).service
+    return InboxFilter(scope=scope, own=await requests_in_message(service.store, scope) | service.keyed_requests[scope])
 
 
 async def _request(connection: HTTPConnection, only: InboxFilter, request_id: str | None) -> Request | None:
@@ -226,7 +228,7 @@ async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "",
         raise AccessDenied("The key in this address doesn't match the inbox. Open the inbox's link again.")
     # Only now has the page that confirms the last answer loaded its styles and scripts.
     state_of(http_request).unconfirmed.discard(answered)
-    version = await _version(http_request, _scoped(http_request, scope))
+    version = await _version(http_request, await _scoped(http_request, scope))
     return InboxState(proof=proof_of_app(expected, http_request), version=version)
 
 

@@ -40,6 +40,7 @@ async def form(
     candidate: Candidate = None,
     item: Annotated[Number, Query(description="For a review: the item to show, from 1.")] = None,
     page: Annotated[Number, Query(description="For a review: the page of the list of items to show.")] = None,
+    choice: Annotated[Number, Query(description="The choice to select in the form, from 1.")] = None,
 ) -> HttpResponse:
     """Shows an open question as a form, or a closed one with its outcome. Never answers the question."""
     state = state_of(http_request)
@@ -62,7 +63,7 @@ async def form(
             if request.question.review is not None:
                 return await review_page(http_request, request, item=item, page=page, rejected=own)
             pending_from = latest.response.responder if latest is not None and is_checking else None
-            return await form_page(http_request, request, rejected=own, pending_from=pending_from)
+            return await form_page(http_request, request, rejected=own, pending_from=pending_from, choice=choice)
         if latest is not None and is_checking:
             return await check_page(http_request, request, await _with_value(candidates, latest), is_own=False)
     is_accepted = own is not None and response is not None and own.response.nonce == response.nonce

@@ -15,16 +15,17 @@ from pydantic import JsonValue
 from starlette.requests import HTTPConnection
 from starlette.responses import HTMLResponse, RedirectResponse
 
-from .._concurrency import in_thread
+from .._concurrency import in_thread, within
 from .._content.markdown import render_markdown
 from .._events.answers import Check
+from .._events.deliveries import deliveries_of
 from .._events.service import successor_of
 from .._events.uploads import changes_to_table
 from .._forms.field_type import FormattedValue, FormField
 from .._forms.files import UPLOAD_ID
 from .._forms.form import Form
 from .._forms.values import FormEntries
-from .._storage.records import Request, Response, Uploaded
+from .._storage.records import Delivery, Request, Response, Uploaded
 from .._types import Change
 from ..errors import FieldError, StoreError
 from .bodies import Access, FormBody
@@ -35,12 +36,16 @@ from .state import state_of
 
 _MAX_VALUES = 1_000  # Of an answer, on a page.
 _MAX_NAMED_UPLOADS = 200  # Each name is a read from the store. More files are shown without their names.
+_DELIVERIES_SECONDS = 1.0  # If the store is slower, a page doesn't show the notifications.
 
 
 async def _load_question(connection: HTTPConnection, request: Request, access: Access) -> dict[str, Any]:
     """Loads what every page shows of a question."""
     question, origin, fallback = request.question, request.origin, request.question.on_timeout
     attachments = await load_attachments(connection, request, access.token or "")
+    deliveries: list[Delivery] = []
+    with contextlib.suppress(StoreError, asyncio.TimeoutError):
+        deliveries = await within(_DELIVERIES_SECONDS, deliveries_of(state_of(connection).service.store, request))
 
     def variables() -> dict[str, Any]:
         images = tuple(
@@ -57,6 +62,7 @@ async def _load_question(connection: HTTPConnection, request: Request, access: A
             "source": " · ".join(part for part in (project, f"run {origin.run}") if part),
             "created_at": request.created_at,
             "deadline": request.deadline,
+            "deliveries": deliveries,
             "fallback": None if fallback is None else Form(question.answer_schema).text(fallback.value),
             "attachments": [each for each in attachments if each.file.address not in in_prompt],
         }
@@ -72,6 +78,7 @@ async def form_page(
     rejected: Check | None = None,
     pending_from: str | None = None,
     status: int = HTTPStatus.OK,
+    choice: int | None = None,
 ) -> HTMLResponse:
     """The form of an open question.
 
@@ -79,6 +86,7 @@ async def form_page(
         typed: What the reader typed before. By default, the form contains the initial value.
         rejected: The reader's last answer, if the workflow rejected it.
         pending_from: Who sent another answer that the workflow is still validating.
+        choice: The number of the choice to select, from a link in a message.
     """
     settings, initial = state_of(connection).settings, request.question.initial
     if rejected is not None:
@@ -94,9 +102,13 @@ async def form_page(
             entries = typed.entries
         else:
             entries = form.blank() if initial is None else form.filled(initial.value)
+        chosen = None if choice is None else dict(enumerate(form.choices(), 1)).get(choice)
+        if chosen is not None:
+            entries = form.with_choice(entries, chosen)
         answer_field = form.field(entries, [(each.field, each.reason) for each in errors])
         return {
             "answer_field": answer_field,
+            "chosen": chosen,
             "comment": "" if typed is None else typed.comment,
             "comment_errors": [each.reason for each in errors if each.field == "comment"],
             "idempotency_key": (typed and typed.idempotency_key) or secrets.token_urlsafe(16),

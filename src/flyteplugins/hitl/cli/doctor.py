@@ -68,7 +68,7 @@ def doctor(endpoint: str | None, store: str | None, as_json: bool) -> None:
     settings: Mapping[str, object] = {}
     try:
         given = Settings.from_environment()
-        settings = asdict(given)
+        settings = asdict(given) | {"notify": None if given.notify is None else "(hidden)"}
         checks = _Doctor(terminal, given, store, endpoint)
     except HitlError as error:
         findings = {SETTINGS: Finding("failed", error.detail)}

@@ -23,6 +23,7 @@ from rich.text import Text
 
 from .._concurrency import run_to_end
 from .._events.answers import Check, reasons_in_words
+from .._events.deliveries import deliveries_of
 from .._events.inbox import OpenRequests, open_requests
 from .._events.links import ALL_RUNS, FormLink, Links
 from .._events.service import Service, successor_of
@@ -30,7 +31,7 @@ from .._flyte.endpoint import is_script_app
 from .._flyte.runs import EndedRuns
 from .._forms.form import Form
 from .._settings import parse_address
-from .._storage.records import CheckedEndpoint, Endpoint, Request, Response, path_by_origin, status_of
+from .._storage.records import CheckedEndpoint, Delivery, Endpoint, Request, Response, path_by_origin, status_of
 from .._storage.store import Store
 from .._text import clean, clean_line, quoted
 from .._types import Status
@@ -378,6 +379,7 @@ async def script_app(store: Store, path: str, links: Links) -> str | None:
 
 _MAX_CHARACTERS = 1_000
 _MAX_CHECKS = 100
+_DELIVERY_FIELDS = {"kind", "service", "error", "attempted_at"}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -385,6 +387,7 @@ class _Details:
     request: Request
     outcome: Response | None
     checks: Sequence[Check]
+    deliveries: Sequence[Delivery]
     status: Status
     decided: int | None
     """The number of decided items of a review."""
@@ -414,6 +417,7 @@ async def _read_details(service: Service, request: Request) -> _Details:
         request=request,
         outcome=outcome,
         checks=checks,
+        deliveries=await deliveries_of(service.store, request),
         status=status_of(request, outcome, service.clock.now(), is_unchecked=is_unchecked),
         decided=len((await service.progress.review_state(request.request_id)).decided) if is_review else None,
         successor=None if outcome is None else await successor_of(service, request),
@@ -438,6 +442,7 @@ def _details_as_json(details: _Details) -> dict[str, Any]:
         "decided": details.decided,
         "outcome": None if details.outcome is None else outcome_as_json(request, details.outcome),
         "checks": [check_as_json(check) for check in details.checks],
+        "deliveries": [each.model_dump(mode="json", include=_DELIVERY_FIELDS) for each in details.deliveries],
         "successor": details.successor,
     }
 
@@ -452,6 +457,9 @@ def _detail_lines(details: _Details, now: datetime) -> Iterator[str]:
         yield from (" " * 12 + line for line in others)
     yield from ("", "History")
     yield from (f"  {format_local(when)}  {event}" for when, event in _history(details))
+    if details.deliveries:
+        yield from ("", "Notifications")
+        yield from (f"  {format_local(each.attempted_at)}  {clean_line(each.in_words)}" for each in details.deliveries)
 
 
 def _labeled_details(details: _Details, now: datetime) -> Iterator[tuple[str, str]]:
