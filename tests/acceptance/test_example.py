@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, expect
 
@@ -44,6 +45,16 @@ def test_the_browser_shows_accepted_even_if_the_script_ends(has_script: bool, br
             card = watched.page.locator(".card")
             expect(card).to_have_css("border-top-style", "solid")
     assert APPROVED in script.output
+
+
+def test_a_script_waits_until_a_slow_answer_is_confirmed(tmp_path: Path) -> None:
+    with running_script(SCRIPTS / "slow_disk.py", home=tmp_path) as script:
+        link = script.link()
+        fields = {"request_id": link.request_id, "token": link.token, "value": "true"}
+        reply = httpx.post(f"{link.endpoint}/submit", data=fields, follow_redirects=True, timeout=60)
+
+        assert "Answer accepted" in reply.text
+        script.wait_for_success()
 
 
 def test_tasks_without_async(tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ LOOPBACK = "127.0.0.1"
 BACKLOG = 1024  # Connections that the kernel queues for the app. They need no file descriptors.
 
 _START_SECONDS = 60.0  # How long a browser has to start.
-_STOP_SECONDS = 6.0  # Up to half of it for browsers that still load a confirmation.
+_STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
 
 
 class EmbeddedApp:

@@ -191,8 +191,12 @@ class EmbeddedServer(_Server):
 
     async def on_tick(self, counter: int) -> bool:
         if self._is_stopped.is_set():
-            self._stop_at = min(self._stop_at, time.monotonic() + _CONFIRMATION_SECONDS)
-            self.should_exit = not self._unconfirmed or time.monotonic() >= self._stop_at
+            # A request that is still running may be the answer that ended the script.
+            if self.server_state.tasks:
+                self._stop_at = math.inf
+            else:
+                self._stop_at = min(self._stop_at, time.monotonic() + _CONFIRMATION_SECONDS)
+                self.should_exit = not self._unconfirmed or time.monotonic() >= self._stop_at
         return await super().on_tick(counter)
 
     def run(self, sockets: list[socket.socket] | None = None) -> None:
