@@ -79,7 +79,12 @@ class EmbeddedApp:
 
 
 def _has_screen() -> bool:
-    if any(map(os.environ.get, ("CI", "SSH_CONNECTION", "SSH_TTY"))) or sys.stdout is None or not sys.stdout.isatty():
+    if any(map(os.environ.get, ("CI", "SSH_CONNECTION", "SSH_TTY"))):
+        return False
+    try:
+        if not sys.stdout.isatty():
+            return False
+    except (AttributeError, ValueError):  # It is missing, closed, or not a file.
         return False
     return sys.platform in ("darwin", "win32") or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY")))
 

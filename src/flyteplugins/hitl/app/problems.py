@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 import re
@@ -122,6 +123,8 @@ class ErrorsMiddleware:
 
         try:
             await self._app(scope, receive, send_and_note)
+        except asyncio.CancelledError:
+            pass  # The server is shutting down, and logs how many requests it cancels.
         except Exception as error:
             if has_begun:
                 _log(scope, error)
