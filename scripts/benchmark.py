@@ -40,10 +40,10 @@ ROWS = {  # What is measured, the goal, and how to write both.
     "apart": ("the same with the app in another process, 95th percentile", 0.5, "{:.2f} s"),
     "paint": ("a form in the browser: first paint", 0.2, "{:.2f} s"),
     "size": ("a form in the browser: total size", 60, "{:.0f} kB"),
-    "inbox": ("`flyte hitl list` with 1,000 open questions, on top of an empty list", 0.3, "{:.2f} s"),
+    "inbox": ("the inbox with 1,000 open questions: first paint", 0.3, "{:.2f} s"),
     "cpu": ("waiting for 1,000 questions: share of a core", 0.05, "{:.1%}"),
 }
-CANNOT = {"link": "needs a cluster", "inbox": "has no list"}  # What the earlier plugin can't do.
+CANNOT = {"link": "needs a cluster", "inbox": "has no inbox"}  # What the earlier plugin can't do.
 
 IMPORT = """
 import time, flyte, flyte.app
@@ -158,7 +158,7 @@ class Side:
         self.is_earlier = name == "earlier"
         self.python, self.home = str(PYTHONS[name]), home
         self.samples: dict[str, list[float]] = defaultdict(list)
-        (home / "empty").mkdir(parents=True)
+        home.mkdir(parents=True)
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("FLYTE")}
         self.environment = {**inherited, "HOME": str(home), "RAW_DATA_PATH": str(home)}
 
@@ -211,25 +211,26 @@ class Side:
         with self.running(*self.worker("hold", 1)) as output:
             link = result(output)
             for _ in range(3):
-                with browser.new_context() as context, context.new_page() as page:
-                    page.goto(link, wait_until="networkidle")
-                    paint, size = page.evaluate(PAINT_AND_SIZE)
+                paint, size = paint_and_size(browser, link)
                 self.samples["paint"].append(paint)
                 self.samples["size"].append(size)
 
-    def measure_many(self) -> None:
+    def measure_many(self, browser: Any) -> None:
         """Takes the measurements with 1,000 open questions."""
         with self.running(*self.worker("hold", 1000)) as output:
             result(output)
             self.samples["cpu"].append(result(output))
-        for _ in range(0 if self.is_earlier else 5):
-            self.samples["inbox"].append(self.seconds_to_list() - self.seconds_to_list("--store", f"{self.home}/empty"))
+            if not self.is_earlier:
+                with self.running("-m", "flyteplugins.hitl.cli", "inbox") as printed:
+                    link = next(printed).strip()
+                self.samples["inbox"] += [paint_and_size(browser, link)[0] for _ in range(5)]
 
-    def seconds_to_list(self, *options: str) -> float:
-        start = time.perf_counter()
-        with self.running("-m", "flyteplugins.hitl.cli", "list", *options) as output:
-            list(output)
-        return time.perf_counter() - start
+
+def paint_and_size(browser: Any, link: str) -> Any:
+    with browser.new_context() as context, context.new_page() as page:
+        page.goto(link)
+        page.wait_for_timeout(400)
+        return page.evaluate(PAINT_AND_SIZE)
 
 
 def result(output: Iterator[str]) -> Any:
@@ -261,7 +262,7 @@ def main(rounds: int = 3) -> None:
             for side in sides.values():
                 side.measure(browser)
         for side in sides.values():
-            side.measure_many()
+            side.measure_many(browser)
     table = "| what | goal | now | earlier plugin |\n|---|---|---|---|\n" + "".join(
         table_row(key, sides) for key in ROWS
     )
