@@ -72,7 +72,7 @@ nav:
       - Files: how-to/files.md
       - Attachments: how-to/attachments.md
       - Review many items: how-to/review-many-items.md
-      - "Approve an agent's tool calls": how-to/approve-tool-calls.md
+      - "Agents": how-to/agents.md
   - Wait:
       - Time limits: how-to/time-limits.md
       - Restarts: how-to/restarts.md

@@ -39,6 +39,7 @@ from flyteplugins.hitl._storage import records
 from flyteplugins.hitl._storage.records import Request
 from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.app.application import create_app
+from tests.acceptance.test_agent_frameworks import FRAMEWORKS
 from tests.support.sites import LocalApp, local_app, run
 
 pytestmark = pytest.mark.slow
@@ -107,10 +108,6 @@ def no_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Non
 # Examples
 
 EXAMPLES: dict[str, tuple[dict[str, object], str]] = {
-    "agent_tool": (
-        {"delete_table": {"approved": False, "reason": "Still in use."}},
-        "A person rejected this call: Still in use.",
-    ),
     "approval": ({"deploy_model": "yes"}, "deployed"),
     "ask_for_a_file": ({"signed_contract": b"%PDF-1.7\n"}, " has 9 bytes."),
     "decision_with_fallback": ({"publish_report": testing.never()}, "Nobody decided in time.\nHeld."),
@@ -174,7 +171,8 @@ def test_an_example_runs(name: str, capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_every_example_is_run() -> None:
-    assert {path.stem for path in (ROOT / "examples").glob("*.py")} == set(EXAMPLES) | RUN_ELSEWHERE
+    agents = (f"agent_{framework}" for framework in FRAMEWORKS)
+    assert {path.stem for path in (ROOT / "examples").glob("*.py")} == {*EXAMPLES, *RUN_ELSEWHERE, *agents}
 
 
 def test_the_examples_in_the_pages_are_up_to_date() -> None:

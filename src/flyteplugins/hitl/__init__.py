@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING as _TYPE_CHECKING
 
 from ._ask import Event, approve, choose, choose_several, edit, new_event, new_review, review
 from ._flyte.env import configure, env, image
+from ._tools import requires_approval
 from ._types import Approval, Change, Channel, FrameChange, Outcome, ReasonRequired, Status, Upload, register
 from ._version import __version__
-from .errors import Invalid
+from .errors import Declined, Invalid
 
 if _TYPE_CHECKING:
     from . import show, testing
@@ -23,6 +24,7 @@ __all__ = [
     "Approval",
     "Change",
     "Channel",
+    "Declined",
     "Event",
     "FrameChange",
     "Invalid",
@@ -41,6 +43,7 @@ __all__ = [
     "new_event",
     "new_review",
     "register",
+    "requires_approval",
     "review",
     "show",
     "testing",

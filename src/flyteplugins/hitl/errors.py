@@ -18,6 +18,7 @@ HitlError                       500
 ├── InvalidAnswer               422   the answer is invalid; has errors by field
 │   └── Invalid                 422   raised by a `validate=` function to reject an answer
 ├── TooManyAnswers              429   too many answers to one question at a time
+├── Declined                    500   raised by a tool whose call wasn't approved
 ├── AppUnavailable              503   no app can show the form
 ├── StoreError                  500
 │   ├── StoreUnavailable        503   the store can't be reached right now
@@ -233,6 +234,20 @@ class TooManyAnswers(HitlError):
     status = HTTPStatus.TOO_MANY_REQUESTS
     title = "Too many answers"
     retry_after_seconds: ClassVar[int] = 5
+
+
+class Declined(HitlError):
+    """A call of a tool with `requires_approval` wasn't approved. Pass the message on to the model.
+
+    Attributes:
+        reason: The reason that the person or the rule gave. May be empty.
+    """
+
+    title = "The call was declined"
+
+    def __init__(self, detail: str, reason: str = "") -> None:
+        super().__init__(detail)
+        self.reason = reason
 
 
 class AppUnavailable(HitlError):

@@ -118,6 +118,10 @@ class Links:
         """The ID of the request with this identity. It reveals nothing, and can only be computed with the key."""
         return origin_id + self._derive("request-id", identity, _IDENTITY_BYTES)
 
+    def call_id(self, identity: str) -> str:
+        """The ID of a tool call. Without the key, it reveals nothing about the arguments."""
+        return self._derive("call-id", identity.encode(), _CAPABILITY_BYTES)
+
     def response_path(self, request_id: str) -> str:
         """Where the outcome of a request is stored. The last part can't be guessed."""
         capability = self._derive("response-path", request_id.encode(), _CAPABILITY_BYTES)

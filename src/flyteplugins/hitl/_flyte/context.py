@@ -41,10 +41,12 @@ class Attempt:
     Attributes:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
+        uncertain_calls: The hashes of tool calls that were started before, but have no result.
     """
 
     earlier: RequestHistory = field(default_factory=RequestHistory)
     sections: dict[str, str] = field(default_factory=dict)
+    uncertain_calls: set[str] = field(default_factory=set)
     is_report_outdated: bool = False
     is_saving_report: bool = False
     _counts: Counter[tuple[str, ...]] = field(default_factory=Counter)
@@ -101,6 +103,18 @@ def check_who_asks(settings: Settings) -> None:
             f"This is the pod of an app ({ENDPOINT_PATTERN} is set), which has no bucket and can't show forms. Set "
             f"{' and '.join(missing)}. You need a store, such as s3://bucket/hitl, and the address of an app that "
             "uses it. Or ask in a task, which starts an app."
+        )
+
+
+def warn_if_task_is_lost(tool: str) -> None:
+    """Warns about a tool in a thread that a task on a laptop has probably started. In a pod, that is an error."""
+    has_run_tasks = "flyte._internal.controllers._local_controller" in sys.modules
+    is_lost = has_run_tasks and not is_in_task() and threading.current_thread() is not threading.main_thread()
+    if is_lost and _script_attempt.count("lost task", tool) == 1:
+        logger.warning(
+            "“%s” is called in a thread that doesn't know its Flyte task, so a restart may run it again. Start the "
+            "thread with `asyncio.to_thread(...)`, or apply `requires_approval` inside the task.",
+            tool,
         )
 
 

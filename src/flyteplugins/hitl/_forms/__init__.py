@@ -8,7 +8,7 @@ Functions that parse or check an answer raise `InvalidValue`, which lists everyt
 
 from __future__ import annotations
 
-from .choices import ApprovalType, BoolType, ChoicesType, ChoiceType, OptionalType, UnionType
+from .choices import ApprovalType, BoolType, ChoicesType, ChoiceType, OptionalType, ToolCallType, UnionType
 from .containers import ConstType, ListType, MapType, ObjectType, ReviewType, TupleType
 from .dates import DatetimeType, DateType, NaiveDatetimeType, TimedeltaType, TimeType
 from .field_type import register
@@ -17,7 +17,7 @@ from .frames import FrameType
 from .scalars import DecimalType, EmailType, FloatType, IntType, JsonType, SecretType, StrType, UrlType, UuidType
 
 # The first type that matches a schema wins, so specific types come before general ones.
-register(ApprovalType, ReviewType, FrameType, FileType)
+register(ApprovalType, ToolCallType, ReviewType, FrameType, FileType)
 register(ConstType, ChoiceType, ChoicesType, OptionalType, UnionType)
 register(DecimalType, DateType, TimeType, DatetimeType, NaiveDatetimeType, TimedeltaType)
 register(UuidType, UrlType, EmailType, SecretType, StrType)

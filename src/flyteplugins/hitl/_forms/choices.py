@@ -11,7 +11,7 @@ from typing import Any, cast
 
 from pydantic import JsonValue
 
-from .._text import quoted
+from .._text import clean, quoted
 from .._types import KIND, LABELS, REASON_TO
 from .containers import GIVEN, ObjectType, OneFieldType, as_json, items_of, members_of, optional_field
 from .dates import EXACT
@@ -27,12 +27,13 @@ from .field_type import (
     outline_of,
 )
 from .scalars import StrType
-from .schema import Node, check_count
+from .schema import Node, check_count, limited_time
 from .values import (
     FormEntries,
     InvalidValue,
     Pair,
     ValidationProblem,
+    ValidationProblems,
     describe,
     join_words,
     kind_in_words,
@@ -44,7 +45,7 @@ from .values import (
 MAX_BUTTONS = 5
 """More options than this are shown as a list to select from."""
 
-_APPROVED, _REASON = "approved", "reason"
+_APPROVED, _REASON, _ARGUMENTS, _REMEMBER = "approved", "reason", "arguments", "remember"
 
 
 def _key(value: JsonValue, texts: Collection[str]) -> str:
@@ -262,6 +263,61 @@ class ApprovalType(ObjectType):
         if not reason and self.node.get(REASON_TO) in ("both", action):
             raise InvalidValue(ValidationProblem(f"Say why: a reason is required to {label.lower()}.", (_REASON,)))
         return {**content, _REASON: reason}
+
+
+class ToolCallType(ApprovalType):
+    """An approval with arguments to edit. Those that an answer leaves out stay as the model proposed them."""
+
+    name = "tool_call"
+
+    @property
+    def _proposed(self) -> dict[str, Any]:
+        return members_of(self.members[_ARGUMENTS].node["default"])
+
+    def proposed_in_words(self) -> FormattedValue:
+        return self.members[_ARGUMENTS].words(self._proposed)
+
+    def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
+        sent = {member: entries.one(nested_name(name, member)) for member in self.members if member != _ARGUMENTS}
+        value = members_of(self.parse_json({key: text.replace("\r\n", "\n") for key, text in sent.items() if text}))
+        at, problems = nested_name(name, _ARGUMENTS), ValidationProblems()
+        if value[_APPROVED] and any(each.startswith(f"{at}.") for each, _ in entries):
+            with problems.at(_ARGUMENTS):
+                value[_ARGUMENTS] = self.members[_ARGUMENTS].parse_form(entries, at)
+        else:
+            entries.skip(at)  # A half-finished edit must not keep anyone from declining.
+        problems.raise_any()
+        return value
+
+    def parse_json(self, value: object) -> JsonValue:
+        content = as_json(value)
+        if self.node.is_initial and isinstance(content, dict):
+            return content  # The fallback is only a decision, so pages don't repeat the arguments.
+        if isinstance(content, dict) and isinstance(content.get(_ARGUMENTS), dict):
+            value = {**content, _ARGUMENTS: {**self._proposed, **content[_ARGUMENTS]}}
+        return super().parse_json(value)
+
+    def field(self, context: FieldContext) -> FormField:
+        field = ObjectType.field(self, context)
+        arguments, decision, reason, *remember = field.members
+        reason = replace(reason, label="Reason for declining", hint="The agent reads it.", is_required=False)
+        button = "Run with changes"
+        with contextlib.suppress(InvalidValue), limited_time():
+            if self.members[_ARGUMENTS].parse_form(context.entries, arguments.name) == self._proposed:
+                button = "Run"
+        text = "".join(self.proposed_in_words().lines())
+        is_disguised = clean(text).count("\ufffd") > text.count("\ufffd")
+        hint = "The arguments contain invisible characters, so they may not be what they seem." if is_disguised else ""
+        members = (arguments, decision, reason, *remember)
+        return replace(field, kind=self.name, members=members, choices=decision.choices, text=button, hint=hint)
+
+    def words(self, value: JsonValue) -> FormattedValue:
+        content = members_of(value)
+        names = (_REASON, _REMEMBER, _ARGUMENTS) if content.get(_APPROVED) else (_REASON, _ARGUMENTS)
+        details = {name: content[name] for name in names if content.get(name)}
+        if _APPROVED not in content:
+            return self.proposed_in_words()
+        return ObjectType.words(self, {_APPROVED: content[_APPROVED], **details}) if details else super().words(value)
 
 
 class ChoicesType(OneFieldType):

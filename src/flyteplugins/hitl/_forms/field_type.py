@@ -126,7 +126,7 @@ class FormField:
     @property
     def sends(self) -> bool:
         """Whether the field's own buttons send the form, so that it needs no “Send” button."""
-        return self.is_root and self.kind in ("bool", "buttons", "approval")
+        return self.is_root and self.kind in ("bool", "buttons", "approval", "tool_call")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 from pydantic import JsonValue
 
 from .._types import KIND, Change
-from .choices import VARIANT
+from .choices import VARIANT, ApprovalType, ToolCallType
 from .field_type import Choice, FieldContext, FormattedValue, FormField, Leaves, TextType, field_type_of
 from .files import FileField, FileType
 from .scalars import HIDDEN, SECRET_FORMAT, SecretType
@@ -140,6 +140,15 @@ class Form:
     def is_text(self) -> bool:
         """Whether the whole answer is typed as a single text."""
         return isinstance(self._type, TextType)
+
+    @property
+    def has_reason(self) -> bool:
+        """Whether the answer is a decision with a reason."""
+        return isinstance(self._type, ApprovalType)
+
+    def proposed_call(self) -> str:
+        """Formats the arguments of a tool call as plain text. Empty for other questions."""
+        return "\n".join(self._type.proposed_in_words().lines()) if isinstance(self._type, ToolCallType) else ""
 
     @property
     def takes_files(self) -> bool:
@@ -277,7 +286,8 @@ class Form:
         Args:
             rows: Which initial row each row of a list is, if the form knows.
         """
-        return tuple(_changes(self.masked(before), self.masked(after), (), rows or {}))
+        changes = _changes(self.masked(before), self.masked(after), (), rows or {})
+        return tuple(each for each in changes if self.kind != "tool_call" or each.path.startswith("arguments."))
 
     def masked(self, value: JsonValue) -> JsonValue:
         return self.mapped(value, {"secret": lambda secret: HIDDEN})
@@ -293,6 +303,8 @@ class Form:
         if self.kind == "approval":
             reason = field.members[1].label.removeprefix("Reason")
             return f"{' / '.join(labels)}; with a reason as JSON: {outline}" + (f". Reason{reason}" if reason else "")
+        if self.kind == "tool_call":
+            return f"{' / '.join(labels)}; with changes as JSON: {outline}"
         if self.kind == "bool":
             return " / ".join(labels)
         if self.kind in ("choice", "choices"):

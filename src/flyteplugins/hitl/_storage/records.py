@@ -375,6 +375,30 @@ class Message(Record):
     request_ids: tuple[str, ...]
 
 
+# Calls of tools that need approval
+
+DecidedBy = Literal["person", "rule", "remembered", "timeout"]
+
+
+class CallStart(Record):
+    """Written before a tool runs. Only its writer may run the tool."""
+
+    origin: Origin
+    tool: NonEmpty
+    arguments: dict[str, JsonValue]
+    edits: dict[str, JsonValue]
+    decided_by: DecidedBy
+    request_id: str | None
+    started_at: UtcDatetime
+
+
+class CallResult(Record):
+    """What a tool returned, as encrypted JSON."""
+
+    result: NonEmpty
+    finished_at: UtcDatetime
+
+
 # Everything else
 
 

@@ -36,7 +36,18 @@ from .._forms.spec import AnswerSpec, ProvidedValue, as_python, spec_for
 from .._forms.values import ROOT, InvalidValue, format_path
 from .._settings import Settings
 from .._storage.blobs import Blobs
-from .._storage.records import Fallback, Initial, Item, Items, Question, Request, Response, Review, canonical_json
+from .._storage.records import (
+    Fallback,
+    Initial,
+    Item,
+    Items,
+    Origin,
+    Question,
+    Request,
+    Response,
+    Review,
+    canonical_json,
+)
 from .._text import clean_line, first_line, short_repr, type_of
 from .._types import UNSET, Outcome, Status
 from ..errors import (
@@ -216,6 +227,7 @@ async def create_event(
     initial: Initial | None = None,
     review: Review | None = None,
     items: Sequence[Items] = (),
+    origin: Origin | None = None,
 ) -> Event[Any]:
     """Creates a request, or finds it if it was created before. Retries during outages."""
     check, key = checked_function("validate", validate, "the answer"), checked_key(idempotency_key)
@@ -235,7 +247,7 @@ async def create_event(
         review=review,
     )
     table = answer.table if isinstance(answer, FrameSpec) else None
-    runtime, origin = current_runtime(), context.current_origin(key)
+    runtime, origin = current_runtime(), origin or context.current_origin(key)
     # Count before the first call to the store, so that concurrent events are counted in the order of the calls.
     attempt = context.current_attempt()
     turn = 1 if key is not None else attempt.count(origin.action, question.name)
@@ -255,7 +267,7 @@ async def create_event(
     if endpoint is None:
         endpoint = await retry(find_endpoint)
     # A script may run for months and ask with one key after another, so it looks up each of them.
-    earlier = attempt.earlier if key is None or context.is_in_task() else RequestHistory()
+    earlier = attempt.earlier if origin.run != context.SCRIPT or context.is_in_task() else RequestHistory()
 
     async def create() -> tuple[Request, Response | None, Links]:
         request, response = await runtime.service.ask(

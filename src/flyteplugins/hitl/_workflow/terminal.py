@@ -28,7 +28,7 @@ from .._printing import print_message
 from .._storage.objects import without_secrets
 from .._storage.records import Request, Response
 from .._storage.store import new_nonce
-from .._text import clean_line, quoted
+from .._text import clean, clean_line, quoted
 from .._types import Channel
 from ..errors import HitlError, InvalidAnswer
 
@@ -88,6 +88,9 @@ def _open_keyboard() -> Keyboard | None:
     return None
 
 
+_DECISIONS = ("bool", "approval", "tool_call")
+
+
 @dataclass(frozen=True)
 class TerminalReply:
     """Turns a typed line into the answer to a question."""
@@ -102,12 +105,14 @@ class TerminalReply:
         if asked.show:
             files = "1 attachment" if len(asked.show) == 1 else f"{len(asked.show)} attachments"
             lines.append(f"The form has {files} to look at first.")
-        if asked.initial is not None:
+        if self.form.kind == "tool_call":
+            lines += [f"  | {line}" for line in clean(self.form.proposed_call()).splitlines()]
+        elif asked.initial is not None:
             lines.append(f"Suggested: {clean_line(self.form.text(asked.initial.value))}")
         labels = [clean_line(choice.label) for choice in self.field.choices]
-        if self.form.kind in ("bool", "approval"):
+        if self.form.kind in _DECISIONS:
             how = f"type y for {labels[0]} or n for {labels[1]} and press Enter."
-            how += " You can add a reason: n too early" if self.form.kind == "approval" else ""
+            how += " You can add a reason: n too early" if self.form.has_reason else ""
         elif self.form.kind == "choice" and has_numbers(self.field):
             width = len(str(len(labels)))
             lines += [f"  {number:>{width}}  {label}" for number, label in enumerate(labels, start=1)]
@@ -125,9 +130,9 @@ class TerminalReply:
 
     def entries(self, line: str) -> FormEntries:
         """Returns the form data for a line. If it's invalid, it is rejected later, like on the page."""
-        if self.form.kind in ("bool", "approval"):
+        if self.form.kind in _DECISIONS:
             word, reason = self._decision(line.strip())
-            if self.form.kind == "approval":
+            if self.form.has_reason:
                 return FormEntries([(f"{ROOT}.approved", word), (f"{ROOT}.reason", reason)])
             return FormEntries([(ROOT, line if reason else word)])
         if self.form.kind == "choice":
@@ -182,10 +187,10 @@ def terminal_reply(request: Request) -> TerminalReply | None:
     if question.table is not None or question.review is not None:
         return None
     form = Form(question.answer_schema)
-    if form.kind == "secret" or not (form.is_text or form.kind in ("bool", "choice", "approval")):
+    if form.kind == "secret" or not (form.is_text or form.kind in ("choice", *_DECISIONS)):
         return None
     field = form.field(form.blank())
-    if form.kind in ("bool", "approval") and not has_plain_labels([choice.label for choice in field.choices]):
+    if form.kind in _DECISIONS and not has_plain_labels([choice.label for choice in field.choices]):
         return None
     return TerminalReply(request, form, field)
 

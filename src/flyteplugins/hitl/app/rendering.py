@@ -113,6 +113,7 @@ _environment.filters.update(
     utc=_in_utc,
     first_line=_first_line,
     answer_to=answer_in_words,
+    proposed_call=lambda request: Form(request.question.answer_schema).proposed_call(),
     key_for=derive_key,
     spoken=label_from_name,
     as_json=partial(json.dumps, ensure_ascii=False),

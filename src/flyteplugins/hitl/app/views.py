@@ -272,7 +272,7 @@ def problem_views(answer_field: FormField, errors: Sequence[FieldError]) -> list
     fields = sorted(_labeled(answer_field), key=lambda labeled: bool(labeled[0].errors))
     places = {field.path: (label, field.name) for field, label in fields}
     places["comment"] = ("Comment", "comment")
-    if answer_field.kind in ("object", "approval", "frame"):
+    if answer_field.kind in ("object", "approval", "tool_call", "frame"):
         places.pop(answer_field.path)  # These have no input to link to.
     return [
         {"path": error.field, "label": label, "anchor": anchor, "reason": error.reason}

@@ -148,7 +148,7 @@ def _parse_json(text: str) -> object:
 def _parse_text(request: Request, text: str) -> object:
     """Reads text as the form does: as the value of its only field, or as JSON. An approval may have a reason."""
     form = Form(request.question.answer_schema)
-    if form.kind == "approval" and not text.lstrip().startswith("{"):
+    if form.has_reason and not text.lstrip().startswith("{"):
         reply = terminal_reply(request)
         return text if reply is None else reply.entries(text)
     is_json = form.field(form.blank()).kind == "json"
@@ -314,7 +314,7 @@ class FormPrompter:
                 raise _browser_only(f"“{clean_line(field.label)}”")
             case "bool" | "buttons" | "radios" | "select" | "choices":
                 self._choose(field, field.name)
-            case "object" | "approval":
+            case "object" | "approval" | "tool_call":
                 self._prompt_members(field)
             case "list" | "map":
                 self._prompt_list(field)

@@ -37,7 +37,10 @@ __all__ = [
     "WrongAnswer",
     "answered",
     "answers",
+    "approved",
     "cancelled",
+    "declined",
+    "edited",
     "in_turn",
     "left_open",
     "never",
@@ -65,7 +68,7 @@ def answers(
             An answer is a value of the requested type, or its JSON. For a file, pass its path or its bytes. For a data
             frame, pass the edited frame. An answer can also be a function, sync or async, that takes the
             `AskedQuestion` and returns the answer. For everything else, there are `in_turn`, `rejected`, `answered`,
-            `never`, `cancelled` and `left_open`.
+            `never`, `cancelled` and `left_open`. For calls of tools, there are `approved`, `edited` and `declined`.
         allow_unused: Whether to accept answers to questions that are never asked.
 
     Returns:
@@ -115,6 +118,33 @@ def answered(value: Any, *, responder: str | None = None, comment: str = "") -> 
         comment: Their comment.
     """
     return _Reply(value=value, responder=responder, comment=comment)
+
+
+def approved(*, remember: bool = False) -> Any:
+    """Runs a tool with `requires_approval` as the model called it. `True` does the same.
+
+    Args:
+        remember: Whether to check “Don't ask again in this run”. The tool needs `remember=`.
+    """
+    return {"approved": True, "remember": True} if remember else True
+
+
+def edited(**arguments: Any) -> Any:
+    """Runs a tool with `requires_approval`, with some arguments changed.
+
+    Args:
+        arguments: The new values. The other arguments stay as they are.
+    """
+    return {"approved": True, "arguments": arguments}
+
+
+def declined(reason: str = "") -> Any:
+    """Declines the call of a tool with `requires_approval`.
+
+    Args:
+        reason: The reason, which the model gets.
+    """
+    return {"approved": False, "reason": reason}
 
 
 def never() -> Any:
@@ -239,6 +269,11 @@ class AskedQuestion:
     errors: list[FieldError] = field(default_factory=list)
     status: Status = Status.PENDING
     has_secrets: bool = False
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        """For the call of a tool, the arguments that the form starts with."""
+        return dict(self.initial["arguments"])
 
     def __repr__(self) -> str:
         answer = "<hidden>" if self.has_secrets and self.answer is not None else repr(self.answer)

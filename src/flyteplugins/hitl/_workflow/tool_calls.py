@@ -1,0 +1,266 @@
+"""One call of a tool that needs approval: who decides, and the records that keep it from running twice."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import inspect
+import itertools
+import json
+import logging
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any
+
+from .. import show
+from .._ask import Event, EventOptions, new_event, only_answer
+from .._concurrency import SyncAsync, in_daemon_thread
+from .._flyte import context
+from .._forms.arguments import Parameters, plain
+from .._forms.values import ROOT, label_from_name
+from .._storage.records import CallResult, CallStart, DecidedBy, Initial, Record, RecordT, canonical_json
+from .._storage.store import new_nonce
+from .._tools import Tool
+from .._types import Status
+from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
+from .requests import checked_key, create_event
+from .runtime import current_runtime
+
+logger = logging.getLogger("flyteplugins.hitl")
+
+_AGAIN = (
+    "**This may have run already. Run it again?** It was started, but no result was recorded. Check what it did "
+    "before you decide.\n\n"
+)
+
+
+class ToolCall:
+    """A call of a tool. Only the process that creates a start record may run the tool, once.
+
+    Attributes:
+        result: What the caller gets if the tool doesn't run.
+    """
+
+    def __init__(self, tool: Tool, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> None:
+        self.result: Any = None
+        self._tool = tool
+        self._may_have_run = False
+        self._changes: dict[str, Any] = {}
+        self._parameters = Parameters(tool.function)
+        self._bound = self._parameters.signature.bind(*args, **kwargs)
+        self._bound.apply_defaults()
+        self._proposed = self._parameters.visible(self._bound.arguments, tool.hide)
+        self._runtime = current_runtime()
+        self._retry = partial(self._runtime.retries.call, goal=f"record a call of “{tool.name}”")
+        self._scope = checked_key(tool.event_options.get("idempotency_key"))
+        self._origin, self._attempt = context.current_origin(self._scope), context.current_attempt()
+        context.warn_if_task_is_lost(tool.name)
+        self._content = self._digest(self._proposed)
+        # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
+        self._occurrence = self._attempt.count(self._origin.action, self._content)
+
+    @SyncAsync
+    async def start(self) -> inspect.BoundArguments | None:
+        """Returns the arguments to run the tool with, or `None` if it must not run."""
+        for name, value in self._proposed.items():
+            self._proposed[name] = await in_daemon_thread(self._parameters.typed, name, value)
+        self._bound.arguments.update(self._proposed)
+        self._links = await self._retry(self._runtime.service.links)
+        key = self._tool.key and await self._apply(self._tool.key)
+        identity = (self._content, self._occurrence) if key is None else key
+        self._id = self._links.call_id(self._digest(self._origin, identity))
+        try:
+            return self._bound if await self._claim() else None
+        except Declined as declined:
+            if await self._load_result():
+                return None
+            if self._may_have_run:
+                # If the model tries again, no rule may let that call through.
+                self._attempt.uncertain_calls.add(self._content)
+            if not self._parameters.returns_text:
+                raise
+            self.result = declined.detail
+            return None
+
+    @SyncAsync
+    async def finish(self, result: Any) -> Any:
+        """Records the tool's result, and returns what the caller gets."""
+        if self._changes and self._parameters.returns_text and isinstance(result, str):
+            changes = json.dumps(self._changes, ensure_ascii=False)
+            result += f"\n\nA person changed these arguments before the tool ran: {changes}"
+        text = await in_daemon_thread(self._parameters.dump_result, result)
+        problem = "It must match the tool's return type, and be JSON of up to 10 MB without secrets."
+        if text is not None:
+            sealed, now = self._links.sealed(self._id, text), self._runtime.service.clock.now()
+            try:
+                await self._create(f"{self._id}/result", CallResult(nonce=new_nonce(), result=sealed, finished_at=now))
+                return result
+            except StoreError as error:
+                problem = str(error)  # If this raised, the model would think that the tool didn't run.
+        logger.warning("Could not record the result of “%s”. A restart will ask again. %s", self._tool.name, problem)
+        return result
+
+    async def _claim(self) -> bool:
+        """Gets the right to run the tool. Returns `False` if the call has a result, or raises `Declined`."""
+        earlier: CallStart | None = None
+        for number in itertools.count():
+            if await self._load_result():
+                break
+            name = f"{self._id}/start.{number}"
+            start = await self._read(name, CallStart)
+            if start is None:
+                start = await self._decide(number, earlier)
+                if earlier is not None and await self._load_result():
+                    break
+                start, is_own = await self._create(name, start)
+                if is_own:
+                    return True
+            earlier = start
+        return False
+
+    async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
+        self._may_have_run = earlier is not None or self._content in self._attempt.uncertain_calls
+        decided_by, request_id = await self._decider(), None
+        edits: dict[str, Any] = {}
+        if decided_by == "person":
+            event = await self._ask(number, earlier)
+            request_id = event.request_id
+            decided_by, edits = await self._wait(event)
+        now, before = plain(self._arguments), plain(self._proposed)
+        self._changes = {name: value for name, value in now.items() if value != before[name]}
+        return CallStart(
+            nonce=new_nonce(),
+            origin=self._origin,
+            tool=self._tool.name,
+            arguments=now,
+            edits=edits,
+            decided_by=decided_by,
+            request_id=request_id,
+            started_at=self._runtime.service.clock.now(),
+        )
+
+    async def _decider(self) -> DecidedBy:
+        try:
+            needs_person = True if self._tool.when is None else await self._apply(self._tool.when)
+        except Invalid as error:
+            reason = " ".join(each.reason for each in error.errors)
+            raise self._declined("A rule declined the call.", reason) from None
+        # Once a person was asked, their answer counts. Otherwise, a restart would run a declined call as “remembered”.
+        if not self._may_have_run and await self._read(f"{self._id}/asked", Record) is None:
+            if needs_person is not None and not needs_person:  # A forgotten `return` isn't consent.
+                return "rule"
+            if self._tool.remember and await self._read(self._remembered(), Record) is not None:
+                return "remembered"
+        await self._create(f"{self._id}/asked", Record(nonce=new_nonce()))
+        return "person"
+
+    async def _ask(self, number: int, earlier: CallStart | None) -> Event[Any]:
+        tool = self._tool
+        spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
+        if earlier is not None and earlier.edits:
+            # Offer what was approved, not what the model proposed. The tool's types may have changed since then.
+            with contextlib.suppress(ValueError):
+                approved = spec.form().parse_json({"approved": True, "arguments": earlier.edits})
+                self._bound.arguments.update((await in_daemon_thread(spec.from_json, approved))["arguments"])
+                spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
+        self._spec = spec
+        initial: Any = spec.initial and spec.initial.json
+        defaults = inspect.signature(new_event).parameters
+        options = {name: defaults[name].default for name in EventOptions.__optional_keys__} | dict(tool.event_options)
+        shown = await self._apply(options["show"]) if callable(options["show"]) else options["show"]
+        attachments = [] if shown is None else list(shown) if isinstance(shown, (list, tuple)) else [shown]
+        for name, value in plain(self._arguments).items():
+            if name not in initial["arguments"]:
+                kind = show.Text if isinstance(value, str) else show.Json
+                attachments.append(kind(value, f"{label_from_name(name)} (read-only)"))
+        options.update(
+            name=tool.name,
+            prompt=_AGAIN + tool.prompt if self._may_have_run else tool.prompt,
+            show=attachments or None,
+            validate=None if tool.when is None else partial(self._validate, tool.when),
+            on_timeout={"approved": options["on_timeout"] is True and not self._may_have_run},
+            idempotency_key=self._links.call_id(f"{self._id} {self._content} {number}"),
+        )
+        return await create_event(spec, initial=Initial(value=initial), origin=self._origin, **options)
+
+    async def _wait(self, event: Event[Any]) -> tuple[DecidedBy, dict[str, Any]]:
+        """Waits for the approval, and applies it. Returns who approved, and the edited arguments as in the form."""
+        watching = asyncio.create_task(self._cancel_if_finished(event)) if self._may_have_run else None
+        try:
+            answer = await only_answer(event)
+        except EventCancelled as error:
+            raise self._declined("The question was canceled.", error.response.comment) from None
+        finally:
+            if watching is not None:
+                watching.cancel()
+        is_late = await event.status.aio() is Status.TIMED_OUT
+        if not answer["approved"]:
+            why = "Nobody approved the call in time." if is_late else "A person declined the call."
+            raise self._declined(why, answer.get("reason", ""))
+        if is_late:
+            return "timeout", {}
+        self._bound.arguments.update(answer["arguments"])
+        if answer.get("remember"):
+            await self._create(self._remembered(), Record(nonce=new_nonce()))
+        as_json: Any = await in_daemon_thread(self._spec.to_json, answer)
+        edits = as_json["arguments"].items()
+        return "person", {name: value for name, value in edits if answer["arguments"][name] != self._proposed[name]}
+
+    async def _validate(self, when: Callable[..., object], answer: Mapping[str, Any]) -> None:
+        try:
+            if answer["approved"]:
+                await self._apply(when, answer["arguments"])
+        except Invalid as error:
+            fields = ((each.field.replace(f"{ROOT}.", f"{ROOT}.arguments.", 1), each.reason) for each in error.errors)
+            raise InvalidAnswer(*(FieldError(field=field, reason=reason) for field, reason in fields)) from None
+
+    async def _cancel_if_finished(self, event: Event[Any]) -> None:
+        """The process that started the tool may still be alive. Once it records a result, nobody has to decide."""
+        while not await self._load_result():  # noqa: ASYNC110  # Another process writes it.
+            await asyncio.sleep(event.poll_interval_seconds)
+        await event.cancel.aio("The earlier call has finished, so the workflow continues with its result.")
+
+    async def _load_result(self) -> bool:
+        recorded = await self._read(f"{self._id}/result", CallResult)
+        if recorded is None:
+            return False
+        text = self._links.unsealed(self._id, recorded.result)
+        try:
+            self.result = await in_daemon_thread(self._parameters.load_result, text)
+        except ValueError:
+            return False  # The tool's return type has changed.
+        return True
+
+    def _declined(self, why: str, reason: str) -> Declined:
+        what = "may have run already, and wasn't run again" if self._may_have_run else "wasn't run"
+        return Declined(f"`{self._tool.name}` {what}. {why}" + (f" Reason: {reason}" if reason else ""), reason)
+
+    @property
+    def _arguments(self) -> dict[str, Any]:
+        """The visible arguments, with a person's edits."""
+        return {name: self._bound.arguments[name] for name in self._proposed}
+
+    async def _apply(self, function: Callable[..., object], edits: Mapping[str, Any] | None = None) -> Any:
+        """Calls one of the author's functions of the arguments. It may block, so it can't run on this loop."""
+        result = await in_daemon_thread(partial(function, **{**self._bound.arguments, **(edits or {})}))
+        return await result if inspect.isawaitable(result) else result
+
+    def _digest(self, *parts: object) -> str:
+        """Hashes something about this tool. It may contain secrets, so only `call_id` of it may be stored."""
+        function = self._tool.function
+        content = [function.__module__, function.__qualname__, self._tool.name, self._scope, *parts]
+        return hashlib.sha256(canonical_json(plain(content, secrets=True))).hexdigest()
+
+    def _remembered(self) -> str:
+        values = {name: self._bound.arguments[name] for name in self._tool.remember}
+        return f"remembered/{self._links.call_id(self._digest(self._origin.run_id(), values))}"
+
+    async def _read(self, name: str, kind: type[RecordT]) -> RecordT | None:
+        return await self._retry(partial(self._runtime.service.store.read, self._path(name), kind))
+
+    async def _create(self, name: str, record: RecordT) -> tuple[RecordT, bool]:
+        return await self._retry(partial(self._runtime.service.store.create, self._path(name), record))
+
+    def _path(self, name: str) -> str:
+        return f"calls/{self._origin.run_id()}/{name}.json"

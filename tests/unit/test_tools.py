@@ -1,0 +1,345 @@
+"""`requires_approval`: decisions, arguments, and what counts as the same call."""
+
+from __future__ import annotations
+
+import asyncio
+import pkgutil
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Any
+
+import flyte
+import pytest
+from flyte.ai import agents
+from pydantic import BaseModel, Field, SecretStr
+
+import flyteplugins.hitl as hitl
+from flyteplugins.hitl.errors import InvalidParameter
+from flyteplugins.hitl.testing import (
+    answers,
+    approved,
+    cancelled,
+    declined,
+    edited,
+    in_turn,
+    left_open,
+    never,
+    rejected,
+)
+from tests.unit.task_contexts import ACTION, entered, task_context
+
+AGAIN = "This may have run already. Run it again?"
+Attempt = Callable[..., Any]
+
+
+@pytest.fixture
+def attempt(tmp_path: Path) -> Attempt:
+    """Starts a new attempt of a task."""
+    return lambda **action: entered(task_context(tmp_path, action=replace(ACTION, **action)))
+
+
+class Bank:
+    def __init__(self, **options: Any) -> None:
+        self.paid: list[Decimal] = []
+        self.is_down = False
+        self.refund: Callable[..., str] = hitl.requires_approval(self._refund, name="refund", **options)
+
+    def _refund(self, account: str, amount: Annotated[Decimal, Field(gt=0)]) -> str:
+        self.paid.append(amount)
+        if self.is_down:
+            raise ConnectionError
+        return f"Refund {len(self.paid)}"
+
+
+def is_large(amount: Decimal, **_: object) -> bool:
+    if amount > 5000:
+        raise hitl.Invalid({"amount": "Over the limit."})
+    return amount > 100
+
+
+def test_edits_are_validated_and_reported_to_the_model() -> None:
+    bank = Bank(when=is_large)
+    replies = in_turn(rejected(edited(amount=-1)), rejected(edited(amount=6000)), edited(amount="20.50"))
+    with answers({"refund": replies}) as asked:
+        result = bank.refund("A", "250")
+    assert result == 'Refund 1\n\nA person changed these arguments before the tool ran: {"amount": "20.50"}'
+    assert bank.paid == [Decimal("20.50")]
+    assert [error.field for error in asked[0].errors] == ["value.arguments.amount"] * 2
+
+
+def test_rules_and_types_decide_without_asking() -> None:
+    bank = Bank(when=is_large)
+    with answers({}):
+        assert bank.refund("A", 5) == "Refund 1"
+        assert bank.refund("A", 6000) == "`refund` wasn't run. A rule declined the call. Reason: Over the limit."
+        with pytest.raises(InvalidParameter, match="`amount` is invalid"):
+            bank.refund("A", -1)
+    assert bank.paid == [5]
+
+
+@pytest.mark.parametrize(
+    ("options", "reply", "result"),
+    [
+        ({}, never(), "Nobody approved the call in time."),
+        ({"on_timeout": True}, never(), "Refund 1"),
+        ({}, cancelled("Oops."), "The question was canceled. Reason: Oops."),
+        ({"when": lambda **_: None}, False, "A person declined the call."),
+    ],
+)
+def test_silence_is_no_consent(options: dict[str, Any], reply: object, result: str) -> None:
+    with answers({"refund": reply}):
+        assert Bank(**options).refund("A", 1).endswith(result)
+
+
+def test_a_method_without_text_raises_the_reason() -> None:
+    class Database:
+        @hitl.requires_approval(hide=("connection",), show=lambda table, **_: hitl.show.Text("3 rows", table))
+        async def drop(self, table: str, /, connection: object) -> object:
+            """Drop a table.
+
+            More for the model.
+            """
+            return self, connection
+
+    database, connection = Database(), object()
+    with answers({"drop": in_turn(True, declined("In use."))}) as asked:
+        assert asyncio.run(database.drop("a", connection)) == (database, connection)
+        with pytest.raises(hitl.Declined) as raised:
+            asyncio.run(database.drop("b", connection))
+    assert raised.value.reason == "In use."
+    assert (asked[0].prompt, asked[0].arguments, asked[0].show) == ("Drop a table.", {"table": "a"}, ("a",))
+
+
+class Loose(BaseModel, extra="allow"):
+    name: str
+
+
+@pytest.mark.parametrize(
+    "value",
+    [SecretStr("key"), b"\xff", "x" * 2_000_000, "a\r\nb", float("inf"), Loose.model_validate({"name": "", "sudo": 1})],
+    ids=["secret", "bytes", "long", "crlf", "infinite", "extra"],
+)
+def test_what_a_form_cannot_edit_is_shown_and_passed_on(value: object) -> None:
+    @hitl.requires_approval
+    def send(body: Any, **more: int) -> bool:
+        return body is value and more == {"retries": 1}
+
+    with answers({"send": True}) as asked:
+        assert send(value, retries=1)
+    assert asked[0].show == ("Body (read-only)", "More (read-only)")
+
+
+def test_an_argument_is_never_hidden_silently() -> None:
+    with answers({}), pytest.raises(InvalidParameter, match=r'hide=\("account",\)'):
+        Bank().refund(object(), 1)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"remember": "account"}, {"hide": ("acount",)}, {"when": lambda amount: True}, {"on_timeout": "no"}, {"wen": 1}],
+)
+def test_invalid_options_fail_at_once(options: dict[str, Any]) -> None:
+    with pytest.raises(InvalidParameter, match=next(iter(options))):
+        Bank(**options)
+
+
+def test_only_the_approved_values_are_remembered_and_only_for_the_run(attempt: Attempt) -> None:
+    bank = Bank(remember=("account",))
+    with answers({"refund": in_turn(edited(account="B") | approved(remember=True), False, False)}):
+        with attempt():
+            bank.refund("A", 1)
+        with attempt(name="another task"):
+            bank.refund("B", 2)
+            bank.refund("A", 3)
+        with attempt(run_name="another run"):
+            bank.refund("B", 4)
+    assert bank.paid == [1, 2]
+
+
+def test_a_declined_call_stays_declined_after_its_account_was_remembered(attempt: Attempt) -> None:
+    bank = Bank(remember=("account",))
+    with answers({"refund": in_turn(False, approved(remember=True))}):
+        for _ in range(2):
+            with attempt():
+                bank.refund("A", 900)
+                bank.refund("A", 9)
+    assert bank.paid == [9]
+
+
+def test_identical_calls_each_run_once_in_any_order(attempt: Attempt) -> None:
+    bank = Bank()
+    with answers({"refund": in_turn(True, True, True)}):
+        with attempt():
+            assert [bank.refund(account, 1) for account in "AAB"] == ["Refund 1", "Refund 2", "Refund 3"]
+        with attempt():
+            assert [bank.refund(account, 1) for account in "BAA"] == ["Refund 3", "Refund 1", "Refund 2"]
+
+
+def test_calls_with_one_key_run_once() -> None:
+    bank = Bank(key=lambda account, **_: account)
+    with answers({"refund": in_turn(False, True)}):
+        assert [bank.refund("A", amount) for amount in (3, 2, 1)][1:] == ["Refund 1", "Refund 1"]
+
+
+def test_calls_without_a_key_are_separate() -> None:
+    bank = Bank(key=lambda **_: None)
+    with answers({"refund": True}):
+        assert [bank.refund(account, 1) for account in "AB"] == ["Refund 1", "Refund 2"]
+
+
+def test_a_failed_call_is_offered_again_with_its_edits(attempt: Attempt) -> None:
+    bank = Bank()
+    bank.is_down = True
+    with answers({"refund": in_turn(edited(amount=7), True)}) as asked:
+        with attempt(), pytest.raises(ConnectionError):
+            bank.refund("A", 900)
+        bank.is_down = False
+        for _ in range(2):
+            with attempt():
+                assert '{"amount": "7"}' in bank.refund("A", 900)
+    assert bank.paid == [7, 7]
+    assert AGAIN in asked[1].prompt
+
+
+def test_only_a_person_can_repeat_a_call_even_if_the_model_insists(attempt: Attempt) -> None:
+    bank = Bank(when=is_large, on_timeout=True)
+    bank.is_down = True
+    with answers({"refund": never()}):
+        with attempt(), pytest.raises(ConnectionError):
+            bank.refund("A", 1)
+        with attempt():
+            for _ in range(2):
+                assert "may have run already" in bank.refund("A", 1)
+    assert bank.paid == [1]
+
+
+@dataclass
+class Receipt:
+    amount: Decimal
+
+
+@pytest.mark.parametrize(
+    ("hint", "result", "questions"),
+    [
+        (Receipt, Receipt(Decimal("1.10")), 1),
+        (None, None, 1),
+        (Any, Receipt(Decimal(1)), 2),
+        (Any, object(), 2),
+        (SecretStr, SecretStr("key"), 2),
+    ],
+)
+def test_a_result_comes_back_exactly_or_not_at_all(hint: Any, result: Any, questions: int, attempt: Attempt) -> None:
+    def fetch() -> Any:
+        return result
+
+    fetch.__annotations__["return"] = hint
+    with answers({"fetch": True}) as asked:
+        for _ in range(2):
+            with attempt():
+                assert hitl.requires_approval(fetch)() == result
+    assert len(asked) == questions
+
+
+def test_recording_does_not_use_up_a_result() -> None:
+    with answers({"rows": True}):
+        assert list(hitl.requires_approval(lambda: {"rows": iter([1])}, name="rows")()["rows"]) == [1]
+
+
+@pytest.mark.asyncio
+async def test_two_live_attempts_run_a_call_once_and_share_its_result(attempt: Attempt) -> None:
+    both_decide, other_asks, deciding, runs = asyncio.Event(), asyncio.Event(), [], []
+
+    async def race() -> bool:
+        deciding.append(1)
+        if len(deciding) == 2:
+            both_decide.set()
+        return not await both_decide.wait()
+
+    @hitl.requires_approval(when=race, poll_interval_seconds=0.01)
+    async def pay() -> int:
+        runs.append(1)
+        assert len(runs) == 1
+        await other_asks.wait()
+        return 7
+
+    async def wait(question: object) -> Any:
+        other_asks.set()
+        return left_open()
+
+    async def task() -> int:
+        with attempt():
+            return await pay()
+
+    with answers({"pay": wait}) as asked:
+        assert list(await asyncio.gather(task(), task())) == [7, 7]
+    assert asked[0].status is hitl.Status.CANCELLED
+
+
+def test_a_tool_made_in_a_task_keeps_it_in_plain_threads(attempt: Attempt) -> None:
+    async def action() -> str:
+        return flyte.ctx().action.name
+
+    with answers({"refund": in_turn(True), "action": in_turn(True)}), ThreadPoolExecutor() as pool:
+        for _ in range(2):
+            with attempt():
+                assert pool.submit(Bank().refund, "A", 1).result() == "Refund 1"
+                assert pool.submit(asyncio.run, hitl.requires_approval(action)()).result() == ACTION.name
+
+
+env = flyte.TaskEnvironment(name="tools")
+
+
+@env.task
+@hitl.requires_approval
+async def asks_itself(number: int) -> int:
+    return number
+
+
+@hitl.requires_approval
+@env.task
+def caller_asks(number: int) -> int:
+    return number
+
+
+@hitl.requires_approval
+@agents.tool
+@env.task
+async def agent_tool(number: int) -> int:
+    return number
+
+
+@hitl.requires_approval
+def in_thread(number: int) -> int:
+    return number
+
+
+@env.task
+async def calls_all() -> list[int]:
+    with pytest.raises(InvalidParameter, match="Make it `async`"):
+        in_thread(0)
+    with ThreadPoolExecutor() as pool:
+        return [
+            await asks_itself(1),
+            await caller_asks.aio(2),
+            await agent_tool.execute({"number": 3}),
+            await agent_tool(4),
+            await asyncio.wrap_future(pool.submit(in_thread, 5)),
+        ]
+
+
+def test_tasks_and_flyte_tools_in_any_order(caplog: pytest.LogCaptureFixture) -> None:
+    flyte.init()
+    with answers(lambda question: edited(number=-question.arguments["number"])):
+        assert flyte.run(calls_all).outputs()[0] == [-1, -2, -3, -4, -5]
+    assert "“in_thread” is called in a thread that doesn't know its Flyte task" in caplog.text
+
+
+@pytest.mark.parametrize("name", ["caller_asks", "agent_tool"])
+def test_a_pod_finds_the_task_behind_the_approval(name: str) -> None:
+    task: Any = env.tasks[f"tools.{name}"]
+    arguments = task.task_resolver.loader_args(task, Path(__file__).parents[2])
+    loaded = pkgutil.resolve_name(task.task_resolver.import_path)().load_task(arguments)
+    assert (type(loaded), loaded.name) == (type(task), task.name)
