@@ -337,6 +337,17 @@ def test_tasks_and_flyte_tools_in_any_order(caplog: pytest.LogCaptureFixture) ->
     assert "“in_thread” is called in a thread that doesn't know its Flyte task" in caplog.text
 
 
+@env.task
+async def fills_the_thread_pool() -> int:
+    return len(await asyncio.gather(*(asyncio.to_thread(in_thread, number) for number in range(33))))
+
+
+def test_more_parallel_calls_than_threads() -> None:
+    flyte.init()
+    with answers({"in_thread": True}):
+        assert flyte.run(fills_the_thread_pool).outputs()[0] == 33
+
+
 @pytest.mark.parametrize("name", ["caller_asks", "agent_tool"])
 def test_a_pod_finds_the_task_behind_the_approval(name: str) -> None:
     task: Any = env.tasks[f"tools.{name}"]

@@ -16,6 +16,7 @@ import flyte
 from typing_extensions import Unpack
 
 from ._ask import EventOptions
+from ._concurrency import SyncAsync, background
 from ._text import short_repr
 from .errors import InvalidParameter
 
@@ -134,6 +135,12 @@ class Tool:
                 ) from None
 
 
+@SyncAsync
+async def _block_on(step: Callable[..., Any], *args: Any) -> Any:
+    """Runs a step on our own loop. It needs threads, and waiting tools may have taken all those of Flyte's loop."""
+    return await asyncio.wrap_future(background.submit(functools.partial(step, *args), contextvars.copy_context()))
+
+
 def _guarded(tool: Tool, run: Callable[..., Any], task_context: contextvars.Context | None) -> Callable[..., Any]:
     """Wraps a tool. It still runs in the caller's thread, or on the caller's event loop."""
 
@@ -150,8 +157,8 @@ def _guarded(tool: Tool, run: Callable[..., Any], task_context: contextvars.Cont
         from ._workflow.tool_calls import ToolCall
 
         call = ToolCall(tool, args, kwargs)
-        approved = call.start()
-        return call.result if approved is None else call.finish(run(*approved.args, **approved.kwargs))
+        approved = _block_on(call.start)
+        return call.result if approved is None else _block_on(call.finish, run(*approved.args, **approved.kwargs))
 
     @functools.wraps(tool.function)
     async def awaited(*args: Any, **kwargs: Any) -> Any:
@@ -160,7 +167,7 @@ def _guarded(tool: Tool, run: Callable[..., Any], task_context: contextvars.Cont
         from ._workflow.tool_calls import ToolCall
 
         call = ToolCall(tool, args, kwargs)
-        approved = await call.start.aio()
-        return call.result if approved is None else await call.finish.aio(await run(*approved.args, **approved.kwargs))
+        approved = await call.start()
+        return call.result if approved is None else await call.finish(await run(*approved.args, **approved.kwargs))
 
     return awaited if inspect.iscoroutinefunction(tool.function) else blocking

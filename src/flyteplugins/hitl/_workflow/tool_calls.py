@@ -15,7 +15,7 @@ from typing import Any
 
 from .. import show
 from .._ask import Event, EventOptions, new_event, only_answer
-from .._concurrency import SyncAsync, in_daemon_thread
+from .._concurrency import in_daemon_thread
 from .._flyte import context
 from .._forms.arguments import Parameters, plain
 from .._forms.values import ROOT, label_from_name
@@ -60,7 +60,6 @@ class ToolCall:
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
         self._occurrence = self._attempt.count(self._origin.action, self._content)
 
-    @SyncAsync
     async def start(self) -> inspect.BoundArguments | None:
         """Returns the arguments to run the tool with, or `None` if it must not run."""
         for name, value in self._proposed.items():
@@ -83,7 +82,6 @@ class ToolCall:
             self.result = declined.detail
             return None
 
-    @SyncAsync
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
         if self._changes and self._parameters.returns_text and isinstance(result, str):
