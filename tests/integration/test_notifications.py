@@ -215,3 +215,20 @@ def test_a_restart_neither_loses_nor_repeats_a_message(site: Site, webhook: Webh
 
     title = "“approval” is waiting for an answer"
     assert [each["title"] for each in webhook.messages] == [title, f"Reminder: {title}"]
+
+
+def test_a_tool_call_notifies_without_its_arguments(ask: Ask, site: Site, webhook: Webhook) -> None:
+    def cancel_after_reminder(event: hitl.Event[Any]) -> None:
+        eventually(lambda: len(webhook.messages) == 2)
+        event.cancel("Reminded.")
+
+    @hitl.requires_approval(notify=webhook.address, remind_after=0.1, on_asked=cancel_after_reminder)
+    def drop(table: str) -> str:
+        """Drop a table."""
+        return "Dropped."
+
+    assert "Reminded." in drop("salaries")
+    assert "Drop a table." in webhook.messages[0]["message"]
+    assert "salaries" not in str(webhook.messages)
+    [link] = links_in(webhook.messages[0]).values()
+    assert "salaries" in site.client.get(link).text
