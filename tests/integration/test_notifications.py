@@ -130,7 +130,7 @@ def test_a_question_cannot_inject_markup_or_mentions(ask: Ask, webhook: Webhook)
     eventually(lambda: len(webhook.messages) == 3)
     for message in webhook.messages:
         text = f"{message['title']}\n{message['message']}"
-        assert not re.search(r"@here|<!|<at|\[Yes|&#64|\nYes", text)
+        assert not re.search(r"@here|here>|<.?!|<.?at|\[Yes|&#64|\nYes", text)
         assert "choice=2" in text
         assert len(text) < 2_000
 

@@ -27,8 +27,8 @@ _SIZES = ((1_000, _MAX_LINKS), (200, _MAX_LINKS), (200, 0), (40, 0))
 
 _LINK_FORMATS = {"text": "{label}: {url}", "markdown": "[{label}]({url})", "html": '<a href="{url}">{label}</a>'}
 
-_LOOKALIKES = str.maketrans("[]`*\\", "()'∗⧵")
-_MARKUP = re.compile(r"[@<|~]|&(?=#?\w+;)")
+_LOOKALIKES = str.maketrans("<>[]`*\\", "＜＞()'∗⧵")
+_MARKUP = re.compile(r"[@|~]|&(?=#?\w+;)")
 
 
 def _inert(text: str, limit: int) -> str:
