@@ -264,3 +264,7 @@ def test_invalid_utf8_is_rejected(site: Site) -> None:
     body = urlencode(proof(link)).encode() + "&value=żółć+1".encode()
     assert site.client.post("/submit", content=body, headers=headers).status_code == 303
     assert value_of(site, link) == "żółć 1"
+
+
+def test_name_that_is_not_valid_unicode_is_rejected(site: Site) -> None:
+    parse_problem(site.send_json(site.ask(question(dict[str, int])), r'{"\ud800": 1}'), 422)

@@ -26,6 +26,11 @@ def test_unknown_addresses_return_404(site: Site, path: str) -> None:
     assert parse_page(page).action is None
 
 
+def test_address_with_a_trailing_slash_is_not_redirected(site: Site) -> None:
+    """Behind a proxy that handles HTTPS, a redirect would send the token to an unencrypted address."""
+    assert site.client.get(site.ask().form_url.replace("?", "/?")).status_code == 404
+
+
 def test_markup_in_requests_is_escaped(site: Site) -> None:
     link, markup = site.ask(), "<b>hello</b>"
     for reply in (

@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import socket
 import sys
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
 from contextlib import ExitStack
 from datetime import timedelta
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 from urllib.parse import urlencode, urlsplit
 
 import httpx
 import pytest
 from flyte.io import File
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from flyteplugins.hitl._events.links import FormLink
 from tests.support.pages import Page, parse_problem
-from tests.support.questions import question
-from tests.support.sites import Site, running_site
+from tests.support.proxies import Fault, matching
+from tests.support.questions import create_review, question
+from tests.support.sites import ALWAYS, FaultySite, Site, running_site
 from tests.support.stores import RunningStore, use_env
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
@@ -37,6 +39,11 @@ class Patterned(BaseModel):
 
 class Tree(BaseModel):
     children: int | list[Tree]
+
+
+FIELDS: dict[str, Any] = {f"field_{number}": (int, 0) for number in range(100)}
+Wide: Any = create_model("Wide", **FIELDS)
+Country: Any = Literal[tuple(range(250))]
 
 
 @pytest.fixture(scope="module")
@@ -89,6 +96,84 @@ def test_answer_with_too_many_values_is_rejected(site: Site) -> None:
     assert len(site.client.get(link.form_url).content) < 200_000
 
 
+@pytest.mark.parametrize(
+    ("data_type", "rows", "status"),
+    [(list[Wide], [*range(250)], 413), (list[tuple[Country]], [*range(800)], 413), (list[Wide], ["x" * 1_000], 422)],
+    ids=["many fields", "many choices", "a long name"],
+)
+def test_short_form_does_not_get_a_huge_page(site: Site, data_type: Any, rows: list[object], status: int) -> None:
+    reply = site.send_form(site.ask(question(data_type)), rows)
+    assert (reply.status_code, len(reply.content) < 10_000) == (status, True)
+
+
+def test_longest_form_can_be_sent_back(site: Site) -> None:
+    link = site.ask(question(list[int], initial=[1] * 4_999))
+    rows = {f"value.{row}": 2 for row in range(4_999)}
+    assert site.send_form(link, ["", *range(4_999)], comment="", idempotency_key="k", **rows).status_code == 303
+
+
+@pytest.mark.parametrize(
+    ("data_type", "value", "status"),
+    [(list[Wide], [{}] * 1_000, 422), (list[Wide], [{}] * 6_000, 413), (list[list[int]], [str([1] * 60_000)] * 2, 422)],
+    ids=["defaults", "more defaults", "JSON in texts"],
+)
+def test_hidden_values_count_too(site: Site, data_type: Any, value: object, status: int) -> None:
+    assert "too many values" in parse_problem(site.send_json(site.ask(question(data_type)), value), status)["detail"]
+
+
+def test_review_only_saves_what_can_be_submitted(site: Site) -> None:
+    link = site.link(asyncio.run(create_review(site.service, range(3_000), Wide, allow_partial=True)))
+    access = {"request_id": link.request.request_id, "token": link.token}
+
+    def decide(count: int) -> int:
+        decisions = [{"items": [*range(count)], "value": {}}]
+        return site.client.post("/review/progress", json={**access, "decisions": decisions}).status_code
+
+    assert (decide(3_000), decide(600)) == (422, 200)
+    assert site.client.post("/review/submit", data={**access, "seen": "1"}).status_code == 303
+
+
+def test_decisions_share_the_time_for_patterns(site: Site) -> None:
+    slow = Annotated[str, Field(pattern=re.compile("^(a+)+$|!"))]
+    link = site.link(asyncio.run(create_review(site.service, range(500), slow)))
+    decisions = [{"items": [number], "value": "a" * 18 + "!"} for number in range(500)]
+    body = {"request_id": link.request.request_id, "token": link.token, "decisions": decisions}
+    assert "takes too long" in parse_problem(site.client.post("/review/progress", json=body), 422)["detail"]
+
+
+def test_one_upload_cannot_make_a_huge_answer(site: Site) -> None:
+    link = site.ask(question(list[File]))
+    address = f"/upload/{link.request.request_id}?token={link.token}"
+    upload = site.client.post(address, content=b"x", headers={"Content-Type": "a/" + "b" * 1_000}).json()
+    assert upload["media_type"] == "application/octet-stream"
+    assert "1,001 files" in parse_problem(site.send_json(link, [upload["upload"]] * 1_001), 422)["detail"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_long_field_name_of_an_upload_uses_little_memory(site: Site) -> None:
+    link, before = site.ask(), memory_of(site)
+    query = {"token": link.token, "field": "x." * 25_000}
+    parse_problem(site.client.post(f"/upload/{link.request.request_id}", params=query), 422)
+    assert memory_of(site) - before < 50 * MB
+
+
+@pytest.mark.parametrize("route", ["form", "status", "submit"])
+def test_one_question_cannot_take_all_connections(broken: FaultySite, route: str) -> None:
+    site = broken.site
+    link, other = site.ask(), site.ask()
+    broken.proxy.fail(matching("GET", link.request.request_id[-10:]), Fault.delay(60), ALWAYS)
+
+    def call() -> httpx.Response:
+        if route == "submit":
+            return site.send_json(link, "maybe")
+        return site.client.get(f"/{route}/{link.request.request_id}?token={link.token}")
+
+    with ThreadPoolExecutor(33) as threads:
+        assert next(as_completed([threads.submit(call) for _ in range(33)])).result().status_code == 429
+        assert site.client.get(other.form_url).status_code == 200
+        broken.proxy.clear()
+
+
 def test_others_are_served_while_long_pages_are_rendered(site: Site) -> None:
     link = site.ask(question(list[int], initial=list(range(4_000))))
 
@@ -105,10 +190,11 @@ def test_others_are_served_while_long_pages_are_rendered(site: Site) -> None:
     ("data_type", "value"),
     [
         (Patterned, {"code": "a" * 60 + "!"}),
+        (set[int], [number * sys.hash_info.modulus for number in range(99_000)] + [0]),
         (timedelta, "9" * 1_000_000),
         (set[Annotated[str, Field(max_length=9)]], [str(number) for number in range(20_000)] + ["0"]),
     ],
-    ids=["a Python pattern", "a duration", "a set"],
+    ids=["a Python pattern", "numbers with one hash", "a duration", "a set"],
 )
 def test_value_that_is_slow_to_validate_is_rejected(site: Site, data_type: Any, value: object) -> None:
     parse_problem(site.send_json(site.ask(question(data_type)), value), 422)

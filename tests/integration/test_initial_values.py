@@ -451,6 +451,8 @@ def nested(levels: int) -> Nested:
     [
         (list[str], ["文" * 50_000] * 40, "bytes"),
         (list[int], list(range(30_000)), "60,001 fields"),
+        (dict, {"a": [1] * 100_000}, "too many values"),
+        (list[tuple[Literal[tuple(range(250))]]], [(1,)] * 800, "fields and choices"),  # type: ignore[misc]
         (Nested, nested(25), "nested too deeply"),
     ],
 )

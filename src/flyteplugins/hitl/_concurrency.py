@@ -26,7 +26,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
 from flyte.syncify import syncify
 from typing_extensions import TypeVarTuple, Unpack
 
-from .errors import HitlError, StoreError
+from .errors import HitlError, StoreError, TooManyAnswers
 
 S = TypeVar("S")
 T = TypeVar("T")
@@ -418,9 +418,13 @@ class Slots:
     """Limits how many blocks run at a time in this process, on any event loop.
 
     Each owner runs one block at a time, and the owners take turns. So one with many blocks doesn't hold up the others.
+
+    Args:
+        per_owner: How many blocks an owner may have. More of them raise `TooManyAnswers`.
     """
 
-    def __init__(self, count: int) -> None:
+    def __init__(self, count: int, per_owner: int | None = None) -> None:
+        self._per_owner = per_owner
         self._count = count
         self._lock = threading.Lock()
         self._blocks: dict[object, list[object]] = {}  # By owner. The first block of the first `count` owners runs.
@@ -431,6 +435,8 @@ class Slots:
         block = object()
         owner = owner or block
         with self._lock:
+            if len(self._blocks.get(owner, ())) == self._per_owner:
+                raise TooManyAnswers("The app is busy with too many requests like this one. Try again in a moment.")
             self._blocks.setdefault(owner, []).append(block)
         try:
             while not self._may_run(owner, block):  # noqa: ASYNC110  # asyncio's semaphores belong to one loop.

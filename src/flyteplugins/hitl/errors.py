@@ -17,7 +17,7 @@ HitlError                       500
 ├── MediaTypeRefused            415   the question doesn't accept this type of file
 ├── InvalidAnswer               422   the answer is invalid; has errors by field
 │   └── Invalid                 422   raised by a `validate=` function to reject an answer
-├── TooManyAnswers              429   too many answers to one question at a time
+├── TooManyAnswers              429   too many requests for one question at a time
 ├── Declined                    500   raised by a tool whose call wasn't approved
 ├── AppUnavailable              503   no app can show the form
 ├── StoreError                  500
@@ -225,7 +225,7 @@ class Invalid(InvalidAnswer):
 
 
 class TooManyAnswers(HitlError):
-    """So many answers to one question are being sent that this one wasn't saved. Send it again.
+    """So many requests for one question are being sent that this one wasn't handled. Send it again.
 
     Attributes:
         retry_after_seconds: How long to wait before the next attempt, in seconds.

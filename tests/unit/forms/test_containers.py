@@ -167,6 +167,10 @@ class TestDict:
         twice = [*self.row("0", "a", "1"), *self.row("1", "a", "2")]
         assert self.answer.form_errors(twice) == {"a": "The name “a” appears twice. Use each name once."}
 
+    def test_a_name_that_was_empty_from_the_start_is_kept(self) -> None:
+        form = self.answer.answer.form()
+        assert form.parse_form(form.filled(form.parse_initial({"": 1, "a": 2}))) == {"": 1, "a": 2}
+
     def test_names_must_match_their_type(self) -> None:
         assert "is not a date" in str(AnswerForm(dict[date, int]).errors({"x": 1}))
         assert "is not one of the choices" in str(AnswerForm(dict[Mode, int]).errors({"x": 1}))

@@ -84,6 +84,8 @@ def same(value: Any) -> Any:
         DataclassWithPostInit,
         Annotated[int, AfterValidator(same)],
         Annotated[int, WithJsonSchema({"type": "string"})],
+        set[Any],
+        frozenset,
         PastDate,
         ipaddress.IPv4Network,
         DirectoryPath,

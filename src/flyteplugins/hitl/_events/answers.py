@@ -18,7 +18,7 @@ from pydantic import JsonValue, ValidationError
 from .._concurrency import in_daemon_thread, jitter
 from .._forms.form import Form
 from .._forms.schema import too_long
-from .._forms.values import MAX_PARTS, ROOT, FormEntries, InvalidValue, ValidationProblem, format_path, label_from_name
+from .._forms.values import ROOT, FormEntries, InvalidValue, ValidationProblem, format_path, label_from_name
 from .._storage.records import (
     Heartbeat,
     PendingAnswer,
@@ -166,10 +166,6 @@ class Submission:
                 f"Send `{question.data_type}`, or leave `data_type` out."
             )
             raise InvalidAnswer(FieldError(field="data_type", reason=reason))
-        # Changes to a table have their own limits and checks, which are fast enough for many.
-        if question.table is None and not is_within(self.value, MAX_PARTS):
-            reason = f"The answer has too many values. The limit is {MAX_PARTS:,}."
-            raise InvalidAnswer(FieldError(field=ROOT, reason=reason))
         form = Form(question.answer_schema)
         try:
             return form.parse_form(self.value) if isinstance(self.value, FormEntries) else form.parse_json(self.value)
@@ -203,34 +199,16 @@ def is_resend(question: Question, first: Response, again: Response) -> bool:
 
 
 def _sent(question: Question, response: Response) -> bytes:
-    form = Form(question.answer_schema)
-    value = form.masked(response.value) if form.takes_secrets else response.value
+    value = Form(question.answer_schema).masked(response.value)
     # As JSON, because in Python `1 == True == 1.0`.
     return canonical_json([response.nonce, response.responder, response.channel, response.comment, value])
-
-
-def is_within(value: object, max_parts: int) -> bool:
-    """Whether a value has at most `max_parts` parts, counting every key and element."""
-    parts: list[object] = [text for _, text in value] if isinstance(value, FormEntries) else [value]
-    seen = 0
-    while parts:
-        part = parts.pop()
-        seen += 1
-        if isinstance(part, dict):
-            parts.extend(part)
-            parts.extend(part.values())
-        elif isinstance(part, list):
-            parts.extend(part)
-        if seen + len(parts) > max_parts:
-            return False
-    return True
 
 
 def invalid_answer(problems: Sequence[ValidationProblem]) -> InvalidAnswer:
     # The sender chooses some names in a path, and each error repeats them.
     return InvalidAnswer(
         *(
-            FieldError(field=format_path((ROOT, *each.path))[:_MAX_PATH_CHARACTERS], reason=each.reason)
+            FieldError(field=_shorten(format_path((ROOT, *each.path)), _MAX_PATH_CHARACTERS), reason=each.reason)
             for each in problems
         )
     )

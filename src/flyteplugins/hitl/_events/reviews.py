@@ -14,7 +14,8 @@ from pydantic import JsonValue
 from .._concurrency import gather_some, in_thread
 from .._forms.containers import decision_schema
 from .._forms.form import Form
-from .._forms.values import MAX_PROBLEMS
+from .._forms.schema import limited_time
+from .._forms.values import MAX_CHANGE_PARTS, MAX_PROBLEMS, count_parts
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
 from .._types import Change, Channel
@@ -66,19 +67,15 @@ async def save_decisions(
     await service.check_open(request)
     # Ten thousand at once take a second to check.
     decided = await asyncio.to_thread(_checked, request, decisions, withdrawn)
-    batch = Batch(
+    # Validating it again would copy a decision for each of its items, before the size is checked.
+    batch = Batch.model_construct(
         nonce=nonce_for(request.request_id, idempotency_key),
         decided=decided,
         withdrawn=tuple(withdrawn),
         responder=responder,
         made_at=service.clock.now(),
     )
-    size = await in_thread(_size, await service.progress.review_state(request.request_id), batch)
-    if size > MAX_DECISIONS_BYTES:
-        reason = (
-            f"All decisions together have {size:,} bytes. The limit is {MAX_DECISIONS_BYTES:,}. Shorten some of them."
-        )
-        raise InvalidAnswer(FieldError(field="decisions", reason=reason))
+    await in_thread(_check_size, request, await service.progress.review_state(request.request_id), batch)
     state = await service.progress.add(request.request_id, batch)
     # If the review was closed meanwhile, these decisions may not be part of the outcome, so don't confirm them.
     await service.check_open(request)
@@ -160,13 +157,20 @@ def undecided(left: int, count: int) -> str:
     return f"{left:,} of {count:,} {are} undecided. Decide on the rest first."
 
 
-def _size(state: ReviewState, batch: Batch) -> int:
-    decided = state.after(batch).decided.values()
-    # Many items may share one long decision, so this converts each object only once.
-    sizes = {id(value): len(canonical_json([value])) for value in {id(each): each for each in decided}.values()}
-    return sum(sizes[id(value)] for value in decided)
+def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
+    decided = state.after(batch).decided
+    size, parts = 0, 1 + review_of(request).count - len(decided)
+    for value in decided.values():
+        size, parts = size + len(canonical_json([value])), parts + count_parts(value)
+        if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS:
+            reason = (
+                f"All decisions together are too long. The limit is {MAX_DECISIONS_BYTES:,} bytes and "
+                f"{MAX_CHANGE_PARTS:,} values. Shorten some of them."
+            )
+            raise InvalidAnswer(FieldError(field="decisions", reason=reason))
 
 
+@limited_time()
 def _checked(request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int]) -> dict[int, JsonValue]:
     count = review_of(request).count
     question = request.question.model_copy(update={"answer_schema": decision_schema(request.question.answer_schema)})
@@ -212,7 +216,7 @@ CHUNK_ITEMS = 100
 CHUNK_CHARACTERS = 250_000
 """Chunks of large items hold fewer of them, so that none takes long to load."""
 
-_CALLS_AT_ONCE = 16
+_CALLS_AT_ONCE = 3  # A batch of decisions may take 60 MB.
 
 
 def split_items(items: Iterable[Item]) -> Iterator[Items]:

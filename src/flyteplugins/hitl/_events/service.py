@@ -293,7 +293,7 @@ class Service:
             value = await checked_changes(self.store, question.table, value)
         value = await self.uploads.resolved(request.request_id, question, value)
         seal = {"secret": lambda secret: links.sealed(request.request_id, str(secret))}
-        return response.model_copy(update={"value": Form(question.answer_schema).mapped(value, seal)})
+        return response.model_copy(update={"value": await in_thread(Form(question.answer_schema).mapped, value, seal)})
 
     async def _keep(self, request: Request, response: Response) -> Check:
         """Stores an answer for the workflow to validate."""

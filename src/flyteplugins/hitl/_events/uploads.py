@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import hashlib
 import mimetypes
+import re
 import secrets
 import unicodedata
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterator, Mapping, Set
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from itertools import islice
 from tempfile import SpooledTemporaryFile
@@ -107,14 +108,16 @@ class Uploads:
         form = Form(question.answer_schema)
         if not form.takes_files:
             return value
+        files: list[JsonValue] = []
+        await in_thread(form.mapped, value, {"file": files.append})
+        found = await self._find(request_id, list(map(_id_of, files)))
         fields = await in_thread(_file_fields, form, value)
-        found = await self._find(request_id, {each for field in fields for each in field.uploads})
         errors = list(islice((each for field in fields for each in _errors(field, found)), MAX_PROBLEMS))
         if errors:
             raise InvalidAnswer(*errors)
         return form.mapped(value, {"file": lambda leaf: _description(found[_id_of(leaf)])})
 
-    async def _find(self, request_id: str, ids: Set[str]) -> dict[str, Uploaded]:
+    async def _find(self, request_id: str, ids: Sequence[str]) -> dict[str, Uploaded]:
         """Reads the uploads with these IDs. Missing ones are left out."""
         if len(ids) > MAX_FILES:
             reason = f"The answer has {len(ids):,} files. The limit is {MAX_FILES:,}. Send fewer."
@@ -126,7 +129,7 @@ class Uploads:
             except UploadNotFound:
                 return None
 
-        found = await gather_some(map(find, ids))
+        found = await gather_some(map(find, set(ids)))
         return {upload.upload_id: upload for upload in found if upload is not None}
 
     def as_file(self, request_id: str, leaf: JsonValue) -> JsonValue:
@@ -185,7 +188,8 @@ def detect_type(head: bytes, declared: str, name: str) -> str:
     claimed = declared.partition(";")[0].strip().lower()
     if claimed in ("", UNKNOWN_TYPE, "application/x-www-form-urlencoded"):
         claimed = mimetypes.guess_type(name)[0] or UNKNOWN_TYPE
-    return UNKNOWN_TYPE if claimed in _DETECTABLE_TYPES else claimed
+    is_valid = re.fullmatch(r"[\w.+-]{1,127}/[\w.+-]{1,127}", claimed, re.ASCII)
+    return claimed if is_valid and claimed not in _DETECTABLE_TYPES else UNKNOWN_TYPE
 
 
 def check_size(size: int, name: str, limits: Upload) -> None:

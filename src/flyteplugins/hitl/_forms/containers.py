@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 from abc import abstractmethod
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from decimal import Decimal
+from decimal import MAX_PREC, Context, Decimal
 from functools import cached_property, partial
 from typing import Any, ClassVar
 
@@ -17,7 +18,7 @@ from .._text import quoted
 from .._types import KEYS, KIND
 from .field_type import FieldContext, FieldType, FormattedValue, FormField, FormRow, Leaves, outline_of
 from .scalars import checked_text
-from .schema import Node, check_count
+from .schema import Node, check_count, count_values
 from .values import (
     FormEntries,
     InvalidValue,
@@ -38,6 +39,14 @@ GIVEN = "0"
 """The row that holds an optional value."""
 
 _KEY, _VALUE = "key", "value"
+
+_ROW = re.compile(r"[a-z0-9]{1,11}")
+"""The name of a row. It must be short, because each of its fields repeats it."""
+
+_UNNAMED = "unnamed"
+"""The row of a mapping whose key was empty from the start. In other rows, an empty key was probably forgotten."""
+
+_EXACT = Context(prec=MAX_PREC)
 
 Part = tuple[str | int, FieldType, JsonValue]
 """A part of a value: its key or index, its type, and the part itself."""
@@ -70,6 +79,13 @@ def optional_field(inner: FieldType, context: FieldContext) -> FormField:
         return inner.plain(context, errors=(), **content, can_add=True, added=added)
     member = inner.field(context.inside(GIVEN, context.path, context.label))
     return inner.plain(context, errors=(), **content, rows=(FormRow(row=GIVEN, number=1, members=(member,)),))
+
+
+def _rows_of(entries: FormEntries, name: str) -> Sequence[str]:
+    rows = entries.rows(name)
+    if not all(map(_ROW.fullmatch, rows)):
+        raise InvalidValue("The form has a row with an invalid name. Reload the page and send it again.")
+    return rows
 
 
 def _as_noun(label: str) -> str:
@@ -136,6 +152,7 @@ class ObjectType(CompoundType):
         content = as_json(value)
         if not isinstance(content, dict):
             raise InvalidValue(f"{kind_in_words(content)} is not an object. Send one with {self._names}.")
+        count_values(len(self.members) + len(content))
         problems = ValidationProblems()
         parsed: dict[str, JsonValue] = {}
         for name, child in self.members.items():
@@ -325,8 +342,9 @@ class RowsType(CompoundType):
     def entries(self, value: JsonValue, name: str) -> Iterator[Pair]:
         yield name, ""
         for number, (step, _, part) in enumerate(self.parts(value)):
-            yield name, str(number)
-            yield from self.row_entries(step, part, nested_name(name, number))
+            row = _UNNAMED if step == "" else str(number)
+            yield name, row
+            yield from self.row_entries(step, part, nested_name(name, row))
 
     def blank(self, name: str) -> Iterator[Pair]:
         if "default" in self.node:
@@ -339,7 +357,7 @@ class RowsType(CompoundType):
 
     def field(self, context: FieldContext) -> FormField:
         rows = []
-        for number, row in enumerate(context.entries.rows(context.name)):
+        for number, row in enumerate(filter(_ROW.fullmatch, context.entries.rows(context.name))):
             at = context.inside(row, (*context.path, number), f"{self.item.node.label or 'Entry'} {number + 1}")
             rows.append(FormRow(row=row, number=number + 1, members=self.row_fields(at)))
         new_row = nested_name(context.name, context.entries.free_row(context.name))
@@ -377,13 +395,14 @@ class ListType(RowsType):
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         entries.require(name)
         return self.checked(
-            parsed_items(entries.rows(name), lambda row: self.item.parse_form(entries, nested_name(name, row)))
+            parsed_items(_rows_of(entries, name), lambda row: self.item.parse_form(entries, nested_name(name, row)))
         )
 
     def parse_json(self, value: object) -> JsonValue:
         content = as_json(value)
         if not isinstance(content, list):
             raise InvalidValue(f"{kind_in_words(content)} is not a list. Send one.")
+        count_values(len(content))
         return self.checked(parsed_items(content, self.item.parse_part))
 
     def own_example(self) -> JsonValue:
@@ -433,8 +452,9 @@ def _check_unique(item: Node, values: list[JsonValue]) -> None:
 
 def _hashable(item: Node, value: JsonValue) -> object:
     """A value that is equal to another one if a Python set would keep only one of them, as with `1 == 1.0`."""
-    if isinstance(value, str) and item.get("format") == "decimal":
-        return Decimal(value)
+    if isinstance(value, (int, float)) or (isinstance(value, str) and item.get("format") == "decimal"):
+        # As bytes, because a sender can choose numbers with the same hash, which would take minutes to compare.
+        return str(Decimal(value).normalize(_EXACT) or 0).encode()
     if isinstance(value, list):
         return tuple(_hashable(item, each) for each in value)
     if isinstance(value, dict):
@@ -477,14 +497,20 @@ class MapType(RowsType):
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         entries.require(name)
-        rows = [nested_name(name, row) for row in entries.rows(name)]
-        keyed = ((_typed_key(entries, row), self.value_name(row)) for row in rows)
-        return self._parsed(keyed, lambda value_name: self.item.parse_form(entries, value_name))
+        rows = [nested_name(name, row) for row in _rows_of(entries, name)]
+
+        def parse(row: str) -> JsonValue:
+            if not _typed_key(entries, row) and row != nested_name(name, _UNNAMED):
+                raise InvalidValue("The name is empty. Type one, or remove the row.")
+            return self.item.parse_form(entries, self.value_name(row))
+
+        return self._parsed(((_typed_key(entries, row), row) for row in rows), parse)
 
     def parse_json(self, value: object) -> JsonValue:
         content = as_json(value)
         if not isinstance(content, dict):
             raise InvalidValue(f"{kind_in_words(content)} is not an object. Send one.")
+        count_values(2 * len(content))
         return self._parsed(content.items(), self.item.parse_part)
 
     def own_example(self) -> JsonValue:
@@ -509,8 +535,6 @@ class MapType(RowsType):
         return values
 
     def _parsed_key(self, key: str) -> str:
-        if not key:
-            raise InvalidValue("The name is empty. Type one, or remove the row.")
         try:
             return _key_text(self.key.parse_json(key))
         except InvalidValue as error:

@@ -11,8 +11,21 @@ from typing import ClassVar
 from pydantic import JsonValue
 
 from .._types import KIND
+from ..errors import BodyTooLarge
 from .schema import Node
 from .values import ROOT, FormEntries, InvalidValue, Pair, Path, describe, format_path, nested_name
+
+
+class PageBudget:
+    """Limits the size of a form. One entry from a client can add a whole row, with all its fields and choices."""
+
+    _fields_left = 20_000.0
+
+    def spend(self, shown: FormField) -> FormField:
+        self._fields_left -= 1 + len(shown.choices) / 10 + (len(shown.name) + len(shown.path)) / 100
+        if self._fields_left < 0:
+            raise BodyTooLarge("The answer has too many fields to show in a form. Remove some rows.")
+        return shown
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,6 +44,7 @@ class FieldContext:
     errors: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     is_required: bool = True
     label: str = ""
+    budget: PageBudget = field(default_factory=PageBudget)
 
     @property
     def is_root(self) -> bool:
@@ -273,7 +287,7 @@ class FieldType(ABC):
             "errors": context.errors.get(path, ()),
             **content,
         }
-        return FormField(**values)  # type: ignore[arg-type]
+        return context.budget.spend(FormField(**values))  # type: ignore[arg-type]
 
 
 class TextType(FieldType):

@@ -6,29 +6,35 @@ import json
 from bisect import bisect_left
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlencode
 
 from pydantic import JsonValue
 
 from .._types import KIND, Change
+from ..errors import BodyTooLarge
 from .choices import VARIANT, ApprovalType, ToolCallType
 from .field_type import Choice, FieldContext, FormattedValue, FormField, Leaves, TextType, field_type_of
 from .files import FileField, FileType
 from .scalars import HIDDEN, SECRET_FORMAT, SecretType
 from .schema import Node, limited_time, subschemas
 from .values import (
+    MAX_CHANGE_PARTS,
+    MAX_PARTS,
     ROOT,
     FormEntries,
     InvalidValue,
     Path,
     ValidationProblem,
     canonical_json,
+    count_parts,
     format_path,
     initial_row,
     nested_name,
     path_of,
 )
+
+T = TypeVar("T")
 
 Rows = Mapping[str, Sequence[int | None]]
 """By the path of a list: the index of the initial row that each row comes from, or `None` for an added row."""
@@ -191,15 +197,22 @@ class Form:
         if reasons:
             problems = [ValidationProblem(reason, path_of(name)) for name, reason in reasons.items()]
             raise InvalidValue(*problems[:_MAX_FIELD_ERRORS])
-        return _depth_checked(value)
+        return _depth_checked(self._size_checked(value))
 
     def parse_json(self, value: object) -> JsonValue:
         """Validates a JSON value and returns it in the normalized form that is stored."""
         try:
             with limited_time():
-                return _depth_checked(self._type.parse_json(value))
+                # Afterwards too, because defaults and JSON inside of texts add values.
+                return _depth_checked(self._size_checked(self._type.parse_json(self._size_checked(value))))
         except RecursionError:
             raise InvalidValue(_TOO_DEEP) from None
+
+    def _size_checked(self, value: T) -> T:
+        limit = MAX_CHANGE_PARTS if self.kind == "review" else MAX_PARTS
+        if self.kind != "frame" and count_parts(value) > limit:  # Changes to a table have their own limits.
+            raise InvalidValue(f"The answer has too many values. The limit is {limit:,}.")
+        return value
 
     def parse_initial(self, value: object) -> JsonValue:
         """Validates the value that a form starts with.
@@ -232,7 +245,7 @@ class Form:
 
     def file_field(self, name: str) -> FileField | None:
         """Returns the field with this name if it takes files. The rows around it don't have to exist yet."""
-        steps = name.split(".")
+        steps = name.split(".", MAX_NAME_STEPS)
         rows = FormEntries((".".join(steps[:number]), steps[number]) for number in range(1, len(steps)))
         found = next((each for each in self.field(rows).walk() if each.name == name), None)
         return found if isinstance(found, FileField) else None
@@ -290,7 +303,7 @@ class Form:
         return tuple(each for each in changes if self.kind != "tool_call" or each.path.startswith("arguments."))
 
     def masked(self, value: JsonValue) -> JsonValue:
-        return self.mapped(value, {"secret": lambda secret: HIDDEN})
+        return self.mapped(value, {"secret": lambda secret: HIDDEN}) if self.takes_secrets else value
 
     def mapped(self, value: JsonValue, changes: Leaves) -> JsonValue:
         """Replaces the parts of a value that have certain field types."""
@@ -345,6 +358,13 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
         raise InvalidValue(f"It fills {count:,} fields. The limit for a form is {MAX_FORM_FIELDS:,}.")
     if any(name.count(".") > MAX_NAME_STEPS for name, _ in entries):
         raise InvalidValue(f"It is nested too deeply. The limit for a form is {MAX_NAME_STEPS} levels.")
+    if count_parts(value) > MAX_PARTS:
+        raise InvalidValue(f"It has too many values. The limit is {MAX_PARTS:,}.")
+    _depth_checked(value)
+    try:
+        form.field(entries)
+    except BodyTooLarge:
+        raise InvalidValue("It has too many fields and choices for one page.") from None
     size = len(urlencode([(name, text.replace("\n", "\r\n")) for name, text in entries])) + _OTHER_BYTES
     if size > max_bytes:
         raise InvalidValue(

@@ -289,6 +289,8 @@ def _has_hidden_rules(schema: Any, answer: Mapping[str, Any]) -> bool:
         or _has_harmful_extras(metadata.get("pydantic_js_extra"))
         or callable(schema.get("discriminator"))
         or (schema["type"] == "dict" and not _keys_are_text(schema.get("keys_schema")))
+        # Python can't put lists and dicts into a set.
+        or (schema["type"] in ("set", "frozenset") and answer.get("items") == {})
         # Whether a date is in the past depends on when you ask, so the workflow checks it last.
         or bool(schema.get("now_op"))
     )

@@ -18,8 +18,8 @@ from typing import IO, Any, cast
 
 from pydantic_core import CoreSchema, SchemaValidator, ValidationError, core_schema
 
-from ..errors import FieldError, InvalidAnswer
-from .values import ROOT, InvalidValue, label_from_name
+from ..errors import BodyTooLarge, FieldError, InvalidAnswer
+from .values import MAX_CHANGE_PARTS, ROOT, InvalidValue, label_from_name
 
 Schema = dict[str, Any]
 
@@ -197,8 +197,8 @@ def too_long(what: str, length: int, limit: int) -> str:
 def _matches(node: Node, text: str) -> bool:
     pattern, flags = str(node["pattern"]), node.get(FLAGS)
     if flags is not None or node.get(ENGINE) == "python-re":
-        with limited_time() as patterns:
-            return patterns.match(pattern, flags or 0, text)
+        with limited_time() as validation:
+            return validation.match(pattern, flags or 0, text)
     return _is_valid(_pattern_validator(pattern), text)
 
 
@@ -217,26 +217,30 @@ def _is_valid(validator: SchemaValidator, value: object) -> bool:
 
 
 _SECONDS = 0.5
-"""Time limit for matching all of an answer's patterns for Python's `re`."""
+"""CPU time for matching all of an answer's patterns for Python's `re`."""
 
 _CHILD = f"""
-import faulthandler, json, re, sys
-faulthandler.dump_traceback_later({_SECONDS}, exit=True)
+import faulthandler, json, re, signal, sys
+faulthandler.dump_traceback_later({10 * _SECONDS}, exit=True)
+if hasattr(signal, "setitimer"):
+    signal.setitimer(signal.ITIMER_PROF, {_SECONDS})
 for line in sys.stdin:
     pattern, flags, text = json.loads(line)
     print(re.search(pattern, text, flags) is not None, flush=True)
 """
 
-_current: ContextVar[_PythonPatterns | None] = ContextVar("flyteplugins_hitl_patterns", default=None)
+_current: ContextVar[_Validation | None] = ContextVar("flyteplugins_hitl_validation", default=None)
 
 
-class _PythonPatterns:
-    """Matches patterns for Python's `re` in a child process, because a running match can't be interrupted."""
+class _Validation:
+    """The work that validating one answer has taken so far."""
 
     def __init__(self) -> None:
         self.child: subprocess.Popen[str] | None = None
+        self.values = 0
 
     def match(self, pattern: str, flags: int, text: str) -> bool:
+        """Matches a pattern for Python's `re` in a child process, because a running match can't be interrupted."""
         if self.child is None:
             self.child = subprocess.Popen(  # noqa: S603
                 [sys.executable, "-I", "-S", "-c", _CHILD],
@@ -258,17 +262,26 @@ class _PythonPatterns:
 
 
 @contextmanager
-def limited_time() -> Iterator[_PythonPatterns]:
-    """Limits the total time for patterns that are matched in the block."""
+def limited_time() -> Iterator[_Validation]:
+    """Limits the total time for patterns, and the number of values, that are validated in the block."""
     outer = _current.get()
     if outer is not None:
         yield outer
         return
-    patterns = _PythonPatterns()
-    token = _current.set(patterns)
+    validation = _Validation()
+    token = _current.set(validation)
     try:
-        yield patterns
+        yield validation
     finally:
         _current.reset(token)
-        if patterns.child is not None:
-            patterns.child.communicate()
+        if validation.child is not None:
+            validation.child.communicate()
+
+
+def count_values(count: int) -> None:
+    """Announces values to validate. With defaults, and with JSON inside of texts, a short answer can have millions."""
+    validation = _current.get()
+    if validation is not None:
+        validation.values += count
+        if validation.values > MAX_CHANGE_PARTS:
+            raise BodyTooLarge("The answer has too many values, including defaults. Send fewer.")

@@ -16,7 +16,18 @@ MAX_PARTS = 100_000
 """Maximum number of JSON values in an answer. Validating that many takes a few seconds."""
 
 MAX_CHANGE_PARTS = 500_000
-"""The same limit for changes to a table, which validate faster."""
+"""The same limit for changes to a table, and for all decisions of a review."""
+
+
+def count_parts(value: object) -> int:
+    """Counts a JSON value and all keys and values in it."""
+    parts = [value]
+    for part in parts:
+        if isinstance(part, (dict, list)):
+            parts.extend(part)
+        if isinstance(part, dict):
+            parts.extend(part.values())
+    return len(parts)
 
 
 def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:

@@ -2,27 +2,40 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import datetime
 from http import HTTPStatus
 from typing import Any, Literal
 
-from fastapi import APIRouter
+from fastapi import APIRouter, Depends
 from pydantic import BaseModel, Field
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 
+from .._concurrency import within
 from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE
 from .._forms.form import Form
 from .._storage.records import Request, Response, status_of
 from .._types import Channel, Status
 from .._version import __version__
-from ..errors import FieldError, InvalidAnswer, StoreError
+from ..errors import FieldError, InvalidAnswer, StoreError, TooManyAnswers
 from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
-from .state import AppState, Candidate, RequestByTokenOrPath, proof_of_app, responder_of, state_of, token_of_key
+from .state import (
+    AppState,
+    Candidate,
+    RequestByTokenOrPath,
+    proof_of_app,
+    responder_of,
+    state_of,
+    take_turn,
+    token_of_key,
+)
 
 router = APIRouter()
+
+_TURN_SECONDS = 2.0  # A page needs the proof soon, even without the status.
 
 
 class AnswerCheck(BaseModel):
@@ -141,7 +154,7 @@ async def answer_with(
     return await state_of(http_request).service.answer(request, body.proof, submission)
 
 
-@router.get("/status/{request_id}", summary="Get the state of a question")
+@router.get("/status/{request_id}", summary="Get the state of a question", dependencies=[Depends(take_turn)])
 async def status(http_request: HttpRequest, request: RequestByTokenOrPath, candidate: Candidate = None) -> RequestState:
     """Returns whether a question is open, and its outcome if it isn't."""
     response, check, current = await _read_state(state_of(http_request), request, candidate)
@@ -193,9 +206,10 @@ async def state_for_page(
     proof = proof_of_app(token, http_request)
     state = state_of(http_request)
     try:
+        await within(_TURN_SECONDS, take_turn(http_request))
         request = await state.service.request(request_id)
         response, check, current = await _read_state(state, request, candidate)
-    except StoreError:
+    except (StoreError, TooManyAnswers, asyncio.TimeoutError):
         return PageState(proof=proof)
     if response is None and state.ended_runs is not None:
         state.ended_runs.check_soon(request)

@@ -36,7 +36,7 @@ from ..errors import (
     StoreUnavailable,
     UploadTooLarge,
 )
-from .state import EXIT_STACK, Number, state_of
+from .state import EXIT_STACK, MAX_WAITING, Number, state_of
 
 
 class Access(BaseModel):
@@ -236,7 +236,7 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 
 _SMALL_BYTES = 64 * 1024  # Larger bodies may take a second to validate.
 
-_finding_questions = Slots(1)  # Each large body takes up to 100 MB.
+_finding_questions = Slots(1, MAX_WAITING)  # Each large body takes up to 100 MB.
 
 
 def too_large(limit: int) -> BodyTooLarge:
@@ -265,7 +265,7 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
         request_id = await _proven_request_id(http_request)
         if request_id is None:
             # Parses it twice, because it must not take up memory while it waits for its turn.
-            async with _finding_questions.taken():
+            async with _finding_questions.taken("anyone"):
                 request_id = (await parse(content)).request_id
             content.seek(0)
         await stack.enter_async_context(state.answers.taken(request_id))
@@ -328,6 +328,7 @@ def _validated(kind: type[BodyT], fields: dict[str, Any]) -> BodyT:
 
 _MARKER = "secret"  # The form field that lists the names of secret fields.
 _MAX_ERRORS = 10
+_MAX_FIELDS = MAX_FORM_FIELDS + len(ReviewForm.text_fields())  # With the token, the comment and so on.
 _CHUNK_BYTES = 256 * 1024
 
 
@@ -358,7 +359,7 @@ def _urlencoded(content: IO[bytes]) -> list[Pair]:
             keep_blank_values=True,
             strict_parsing=True,
             errors="strict",
-            max_num_fields=MAX_FORM_FIELDS,
+            max_num_fields=_MAX_FIELDS,
         )
     except ValueError as error:
         raise _unreadable(error) from None
@@ -408,7 +409,7 @@ async def _parts(http_request: HttpRequest, content: IO[bytes], max_files: int) 
 
     max_body_bytes = state_of(http_request).settings.max_body_bytes
     parser = _Parser(
-        http_request.headers, chunks(), max_files=max_files, max_fields=MAX_FORM_FIELDS, max_part_size=max_body_bytes
+        http_request.headers, chunks(), max_files=max_files, max_fields=_MAX_FIELDS, max_part_size=max_body_bytes
     )
     try:
         items = (await parser.parse()).multi_items()
@@ -424,7 +425,7 @@ async def _parts(http_request: HttpRequest, content: IO[bytes], max_files: int) 
 
 _MAX_FILES = 200
 
-_receiving = Slots(4)  # Each form takes up to `max_upload_bytes` on disk.
+_receiving = Slots(4, MAX_WAITING)  # Each form takes up to `max_upload_bytes` on disk.
 _storing = Slots(2)  # Each form is split into as many temporary files as it contains.
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Annotated, NamedTuple
 from urllib.parse import urlencode
 
-from fastapi import APIRouter, Query
+from fastapi import APIRouter, Depends, Query
 from pydantic import BaseModel
 from starlette.exceptions import HTTPException
 from starlette.requests import HTTPConnection
@@ -31,9 +31,9 @@ from .._version import __version__
 from ..errors import AccessDenied, RequestNotFound
 from .bodies import Access
 from .rendering import answer_in_words, base_of, render
-from .state import EXIT_STACK, proof_of_app, responder_of, state_of
+from .state import EXIT_STACK, proof_of_app, responder_of, state_of, take_turn
 
-router = APIRouter(default_response_class=HTMLResponse)
+router = APIRouter(default_response_class=HTMLResponse, dependencies=[Depends(take_turn)])
 
 _PER_PAGE = 50
 _MAX_WORDS = 20

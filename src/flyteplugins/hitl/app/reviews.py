@@ -400,7 +400,7 @@ async def items(
         )
 
     found: list[ReviewItem] = []
-    while len(found) < count and sum(len(each.html) for each in found) < _MAX_HTML_CHARACTERS:
+    while len(found) < count and sum(len(each.html) + len(each.form or "") for each in found) < _MAX_HTML_CHARACTERS:
         first = start + len(found)
         some = await service.review_items.items(review, first, min(_ITEMS_AT_ONCE, count - len(found)))
         if not some:

@@ -22,6 +22,9 @@ from ..errors import AccessDenied
 
 _MAX_NAME_CHARACTERS = 200
 
+MAX_WAITING = 32
+"""Requests of one kind for one question. Without a limit, they could take all connections."""
+
 
 @dataclass(frozen=True, kw_only=True)
 class AppState:
@@ -34,6 +37,7 @@ class AppState:
             script on a laptop ends as soon as it has its answer, and the app with it, so the app waits for these first.
         start_codes: The keys of inboxes that a browser may open once, by their code.
         answers: Limits the answers that the app handles at a time. Questions take turns.
+        reads: Limits the requests that have a stored answer in memory. Questions take turns.
         large_bodies: Limits requests that may take a second to validate.
         pages: Limits the pages that the app renders at a time. Some take a second or need 50 MB. Questions take turns.
     """
@@ -44,9 +48,10 @@ class AppState:
     instance: str = field(default_factory=lambda: secrets.token_hex(8))
     ended_runs: EndedRuns | None = None
     unconfirmed: set[str] = field(default_factory=set)
-    answers: Slots = field(default_factory=lambda: Slots(4))
+    answers: Slots = field(default_factory=lambda: Slots(4, MAX_WAITING))
+    reads: Slots = field(default_factory=lambda: Slots(6, MAX_WAITING))
     large_bodies: Slots = field(default_factory=lambda: Slots(1))
-    pages: Slots = field(default_factory=lambda: Slots(2))
+    pages: Slots = field(default_factory=lambda: Slots(2, MAX_WAITING))
 
 
 def state_of(connection: HTTPConnection) -> AppState:
@@ -82,7 +87,15 @@ ResponsePath = Annotated[str | None, Query(description="Accepted instead of `tok
 Candidate = Annotated[Number, Query(description="The number of an answer that the workflow validates.")]
 
 
+async def take_turn(connection: HTTPConnection) -> None:
+    """Waits until the request may read the answer to the question in its address, which may be long."""
+    request_id = connection.path_params.get("request_id") or connection.query_params.get("answered")
+    if request_id:
+        await connection.scope[EXIT_STACK].enter_async_context(state_of(connection).reads.taken(request_id))
+
+
 async def _by_token(connection: HTTPConnection, request_id: str, token: Token = None) -> Request:
+    await take_turn(connection)
     return await state_of(connection).service.opened(request_id, Credentials(token=token))
 
 
