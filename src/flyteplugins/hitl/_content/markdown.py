@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, MutableMapping
-from functools import lru_cache
+from functools import cache
 from html import escape
 from typing import TYPE_CHECKING, Any
 
@@ -70,7 +70,7 @@ def _attribute_filter(image_urls: set[str]) -> Callable[[str, str, str], str | N
     return allowed
 
 
-@lru_cache(maxsize=1)
+@cache
 def _parser() -> MarkdownIt:
     from markdown_it import MarkdownIt
 

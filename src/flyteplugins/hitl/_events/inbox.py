@@ -12,7 +12,7 @@ import logging
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
@@ -105,7 +105,7 @@ class InboxFilter:
     """
 
     scope: str = ALL_RUNS
-    own: frozenset[str] = field(default=frozenset())
+    own: frozenset[str] = frozenset()
     after: Request | None = None
     matches: Callable[[Request], bool] | None = None
 

@@ -196,6 +196,10 @@ def derive_key(token: str, purpose: str) -> str:
     return hmac.digest(token.encode(), purpose.encode(), "sha256").hex()[:32]
 
 
+def is_derived_key(key: str, token: str, purpose: str) -> bool:
+    return hmac.compare_digest(derive_key(token, purpose).encode(), _to_bytes(key))
+
+
 def proof_on_port(token: str, port: int | None) -> str:
     """Proves that an app knows a token.
 

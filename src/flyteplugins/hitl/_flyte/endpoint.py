@@ -212,7 +212,7 @@ class EndpointCheck:
 
     async def check_store(self, probed: Probed, app: str) -> None:
         """Makes sure that an app can use its store, and that it's the same as ours."""
-        store = without_secrets(self._store) if "://" in self._store else self._store
+        store = without_secrets(self._store)
         if probed.store_problem is not None:
             raise AppUnavailable(
                 f"{app} runs, but can't use its store: {probed.store_problem} The workflow's store is {store} "

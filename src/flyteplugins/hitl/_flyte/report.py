@@ -81,7 +81,7 @@ def _section(link: FormLink, response: Response | None, *, is_in_notebook: bool 
         is_in_notebook=is_in_notebook,
         answer=answer,
         prompt=render_markdown(question.prompt),
-        shown=[each.title or each.files[0].file_name for each in question.show],
+        shown=[each.label for each in question.show],
     )
 
 

@@ -516,7 +516,7 @@ class MapType(RowsType):
     def own_example(self) -> JsonValue:
         if self.item.node.is_again:
             return {}
-        return {_key_text(self.key.example()) if KEYS in self.node else "name": self.item.example()}
+        return {key_text(self.key.example()) if KEYS in self.node else "name": self.item.example()}
 
     def outline(self) -> str:
         return "{…}" if self.item.node.is_again else f"{{{self.key.outline()}: {self.item.outline()}, …}}"
@@ -536,7 +536,7 @@ class MapType(RowsType):
 
     def _parsed_key(self, key: str) -> str:
         try:
-            return _key_text(self.key.parse_json(key))
+            return key_text(self.key.parse_json(key))
         except InvalidValue as error:
             raise InvalidValue(f"The name {quoted(key)} is not valid. {error}") from None
 
@@ -545,7 +545,7 @@ def _typed_key(entries: FormEntries, row: str) -> str:
     return (entries.one(nested_name(row, _KEY)) or "").replace("\r\n", "\n")
 
 
-def _key_text(key: JsonValue) -> str:
+def key_text(key: JsonValue) -> str:
     return key if isinstance(key, str) else json.dumps(key)
 
 

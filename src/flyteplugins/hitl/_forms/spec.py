@@ -22,6 +22,7 @@ from .._text import first_line, short_repr, type_of
 from .._types import KIND, LABELS, OwnType, as_shown
 from ..errors import InvalidParameter
 from .choices import ChoiceType
+from .containers import key_text
 from .dates import with_naive_moments
 from .form import Form, Rows, matching_rows
 from .json_schema import Fields, schema_of, tidy_defaults, type_name
@@ -434,8 +435,7 @@ class ValueEditor:
             raise InvalidValue(f"{short_repr(value)} can't be converted to JSON: {first_line(error)}.") from None
 
     def _key(self, key: Any) -> str:
-        text = self.to_json(key)
-        return text if isinstance(text, str) else json.dumps(text)
+        return key_text(self.to_json(key))
 
     def _text(self, value: Any) -> str:
         """Returns a text that is equal for values that look the same in a form."""

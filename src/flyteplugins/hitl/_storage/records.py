@@ -134,6 +134,10 @@ class Attachment(Frozen):
     preview: Digest | None = None
     details: dict[str, JsonValue] = Field(default_factory=dict)
 
+    @property
+    def label(self) -> str:
+        return self.title or self.files[0].file_name
+
 
 class Chunk(Frozen):
     """Points to some items of a review, at `items/{digest}.json`."""

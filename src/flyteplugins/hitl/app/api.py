@@ -163,6 +163,14 @@ async def status(http_request: HttpRequest, request: RequestByTokenOrPath, candi
         outcome = Outcome.model_validate(response, from_attributes=True)
         if response.has_value(request):
             outcome.value = Form(request.question.answer_schema).masked(response.value)
+    answer_check = None
+    if check is not None:
+        answer_check = AnswerCheck(
+            candidate=check.number,
+            state=check.state,
+            errors=list(check.errors),
+            submitted_at=check.response.responded_at,
+        )
     return RequestState(
         request_id=request.request_id,
         name=request.question.name,
@@ -171,14 +179,7 @@ async def status(http_request: HttpRequest, request: RequestByTokenOrPath, candi
         created_at=request.created_at,
         deadline=request.deadline,
         outcome=outcome,
-        check=None
-        if check is None
-        else AnswerCheck(
-            candidate=check.number,
-            state=check.state,
-            errors=list(check.errors),
-            submitted_at=check.response.responded_at,
-        ),
+        check=answer_check,
     )
 
 

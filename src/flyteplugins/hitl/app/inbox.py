@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import hmac
 import os
 import socket
 import sys
@@ -24,7 +23,7 @@ from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 from .._concurrency import in_thread
 from .._events.deliveries import requests_in_message
 from .._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_ids, open_requests
-from .._events.links import ALL_RUNS, STATE, derive_key
+from .._events.links import ALL_RUNS, STATE, derive_key, is_derived_key
 from .._storage.records import Request, Response
 from .._text import clipped
 from .._version import __version__
@@ -224,7 +223,7 @@ async def next_question(
 async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "", answered: str = "") -> InboxState:
     """Tells an open inbox whether it has changed, and proves that this app sent the page."""
     expected = (await state_of(http_request).service.links()).inbox_key(scope)
-    if not hmac.compare_digest(derive_key(expected, STATE).encode(), key.encode(errors="surrogatepass")):
+    if not is_derived_key(key, expected, STATE):
         raise AccessDenied("The key in this address doesn't match the inbox. Open the inbox's link again.")
     # Only now has the page that confirms the last answer loaded its styles and scripts.
     state_of(http_request).unconfirmed.discard(answered)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hmac
 import re
 import secrets
 from dataclasses import dataclass, field
@@ -13,7 +12,7 @@ from pydantic import BeforeValidator, WithJsonSchema
 from starlette.requests import HTTPConnection
 
 from .._concurrency import Slots
-from .._events.links import Credentials, derive_key, proof_on_port
+from .._events.links import Credentials, is_derived_key, proof_on_port
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
 from .._settings import Settings
@@ -133,6 +132,6 @@ def proof_of_app(token: str, connection: HTTPConnection) -> str:
 async def token_of_key(connection: HTTPConnection, request_id: str, key: str, purpose: str) -> str:
     """Checks a key and returns the token it was derived from."""
     token = (await state_of(connection).service.links()).token(request_id)
-    if not hmac.compare_digest(derive_key(token, purpose).encode(), key.encode(errors="surrogatepass")):
+    if not is_derived_key(key, token, purpose):
         raise AccessDenied("The key in this address doesn't match the question. Open the question's link again.")
     return token

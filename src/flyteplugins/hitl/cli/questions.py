@@ -9,7 +9,7 @@ import shlex
 import webbrowser
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta, timezone
 from typing import Any
 from urllib.parse import urlencode
@@ -92,7 +92,7 @@ def check_as_json(check: Check) -> dict[str, Any]:
     return {
         "candidate": check.number,
         "state": check.state,
-        "errors": [{"field": error.field, "reason": error.reason} for error in check.errors],
+        "errors": [asdict(error) for error in check.errors],
         "responder": check.response.responder,
         "submitted_at": format_utc(check.response.responded_at),
     }
@@ -484,7 +484,7 @@ def _labeled_details(details: _Details, now: datetime) -> Iterator[tuple[str, st
     if question.is_validated:
         yield "Validation", "the workflow checks each answer"
     for attachment in question.show:
-        yield "Attachment", f"{attachment.kind}: {attachment.title or attachment.files[0].file_name}"
+        yield "Attachment", f"{attachment.kind}: {attachment.label}"
     if outcome is not None and outcome.has_value(request):
         yield "Answer", as_text(outcome.value)
     if outcome is not None and outcome.comment:

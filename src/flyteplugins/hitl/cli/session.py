@@ -9,7 +9,7 @@ import shutil
 import signal
 import sys
 from collections.abc import Callable, Coroutine, Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from enum import IntEnum
 from typing import Any, Literal, TextIO, TypeVar
 
@@ -129,7 +129,7 @@ class Terminal:
         content: dict[str, Any] = {"error": type(error).__name__, "exit_code": int(code), "detail": detail}
         text = detail
         if isinstance(error, InvalidAnswer):
-            content["errors"] = [{"field": each.field, "reason": each.reason} for each in error.errors]
+            content["errors"] = [asdict(each) for each in error.errors]
             text = " ".join(reasons_in_words(error.errors))
         if outcome is not None:
             content["outcome"] = outcome

@@ -193,8 +193,7 @@ class AnsweringRuntime(Runtime):
 
     def __init__(self, given: Answers, hint: str) -> None:
         self.asked = Asked()
-        clock = self.asked.clock
-        super().__init__(Service(Store(MemoryBackend()), clock=clock))
+        super().__init__(Service(Store(MemoryBackend()), clock=self.asked.clock))
         self._given = given
         self._hint = hint
         self._failure: Exception | None = None
@@ -272,7 +271,7 @@ class AnsweringRuntime(Runtime):
             name=question.name,
             prompt=question.prompt,
             data_type=spec.data_type,
-            show=tuple(each.title or each.files[0].file_name for each in question.show),
+            show=tuple(each.label for each in question.show),
             initial=spec.suggestion(),
             items=tuple(item.shown for item in items),
             asked_at=request.created_at,
