@@ -51,7 +51,7 @@ __all__ = [
 
 
 def __getattr__(name: str) -> object:
-    """Loads two of the modules when they are first used, to keep `import flyteplugins.hitl` fast."""
+    """Loads `show` and `testing` on first use, to keep `import flyteplugins.hitl` fast."""
     from importlib import import_module
 
     if name in ("show", "testing"):

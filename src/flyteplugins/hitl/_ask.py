@@ -137,7 +137,7 @@ class Event(Generic[T]):
 
 
 async def only_answer(event: Event[T]) -> T:
-    """Waits for an event that the author never sees. If this is interrupted, the event ends."""
+    """Waits for an event that the caller has no handle on. If the wait is canceled, the question is closed."""
     return await event._asked.only_value()  # noqa: SLF001
 
 
@@ -198,12 +198,12 @@ async def new_event(
         prompt: The message on the form, in Markdown.
         timeout_seconds: Time to answer, in seconds or as a `timedelta`. `None` means no limit. The deadline is set when
             the question is first asked.
-        poll_interval_seconds: Maximum time between store checks, in seconds or as a `timedelta`. Answers through this
-            process's own app are noticed immediately.
+        poll_interval_seconds: Maximum time between store checks, in seconds or as a `timedelta`. You rarely need to
+            change it: answers normally arrive within half a second.
         initial: The initial content of the form: a value of the type, or a dict with some of its fields.
-        labels: The labels of the two buttons of a `bool`, the one for `True` first. For choices, a list of labels in
+        labels: The labels of the two buttons of a `bool`, starting with `True`. For choices, a list of labels in
             the same order, or a dict from choice to label.
-        show: What to show next to the form, one thing or a list: data frames, images, figures, files, dicts and
+        show: What to show with the question, one item or a list: data frames, images, figures, files, dicts and
             lists, models, Markdown text, or the classes of `hitl.show`, such as `hitl.show.Diff`.
         validate: A function, plain or async, that checks each answer before it is accepted. It runs in the workflow
             while you wait for the event, and gets the answer as `wait` would return it. To accept, return `None` or
@@ -225,7 +225,7 @@ async def new_event(
         The event.
 
     Raises:
-        InvalidParameter: A parameter is invalid. The message names it and how to fix it.
+        InvalidParameter: A parameter is invalid. The message names it and says how to fix it.
         UnsupportedType: `data_type` isn't supported.
         StoreUnavailable: The store can't be reached.
         StoreRefused: The store can't guarantee one outcome per question.
@@ -272,7 +272,7 @@ async def approve(
         prompt: The message on the form, in Markdown.
         name: The name of the event.
         reason_required: Which decisions need a reason: `nothing`, `reject`, `approve` or `both`.
-        labels: The labels of the two buttons, the one that approves first.
+        labels: The labels of the two buttons, starting with the one that approves.
         **options: See `new_event`.
 
     Returns:
@@ -435,7 +435,7 @@ def _label(option: Any) -> str:
 
 
 def _with_fallback_label(options: EventOptions, by_label: Mapping[str, Any], *, several: bool) -> EventOptions:
-    """Replaces the value of `on_timeout` by its label, because the form only knows the labels."""
+    """Replaces the value of `on_timeout` with its label, because the form only knows the labels."""
     fallback: Any = options.get("on_timeout", UNSET)
     if fallback is UNSET or fallback is None:
         return options
@@ -561,7 +561,7 @@ async def review(
         The decisions, in the order of the items.
 
     Raises:
-        InvalidParameter: A parameter is invalid. The message names it, and an item as `items[3]`.
+        InvalidParameter: A parameter is invalid. The message names it, such as `items[3]`.
         EventTimedOut: Nobody submitted before the deadline. It is a `TimeoutError`.
         EventCancelled: The event was canceled.
         EventReplaced: A later attempt of the task asked something different under the same name.
@@ -582,7 +582,7 @@ async def review(
 async def new_review(*arguments: Any, **options: Any) -> Event[list[Any]]:
     """Asks a person for a decision on each item, in one request, and returns immediately.
 
-    Call `event.wait()` to get the decisions. The parameters are those of `review`. `items` can't be empty.
+    Call `event.wait()` to get the decisions. It takes the same parameters as `review`. `items` can't be empty.
     """
     from ._workflow.requests import ask_for_review
 

@@ -49,7 +49,7 @@ _CANCEL_SECONDS = 1.0
 class ForgivingLoop(_Loop):
     """An event loop that ignores calls after it is closed.
 
-    When we give up on a call to the store, it still finishes later on a thread of obstore, which then notifies the
+    When we give up on a call to the store, it still finishes later on an obstore thread, which then notifies the
     loop. Other loops would raise and print an error in the middle of the script's output.
     """
 
@@ -106,7 +106,7 @@ async def in_daemon_thread(work: Callable[..., T], *arguments: Any) -> T:
     sees the caller's context variables.
 
     Raises:
-        Exception: Whatever the work raises, or a RuntimeError instead of what would end the loop, such as `SystemExit`.
+        Exception: Whatever the work raises. Errors that would end the loop, such as `SystemExit`, become RuntimeError.
     """
     future: Future[T] = Future()
     # A caller that is canceled can't stop the work, which still sets the result.
@@ -215,7 +215,7 @@ class _FirstCanceled(Exception):
 def _wait_for_native_threads() -> None:
     """Keeps the interpreter alive a little longer.
 
-    A thread of obstore that has just notified the event loop still has to return from Python. If the interpreter is
+    An obstore thread that has just notified the event loop still has to return from Python. If the interpreter is
     gone by then, the whole process aborts with SIGABRT. On a busy machine, that happened to one process in forty.
     """
     time.sleep(0.1)
@@ -410,14 +410,14 @@ _random = SystemRandom()
 
 
 def jitter(pause: float) -> float:
-    """Adds jitter: returns 50 % to 150 % of a pause in seconds."""
+    """Adds jitter: returns 50% to 150% of a pause in seconds."""
     return pause * _random.uniform(0.5, 1.5)
 
 
 class Slots:
     """Limits how many blocks run at a time in this process, on any event loop.
 
-    Each owner runs one block at a time, and the owners take turns. So one with many blocks doesn't hold up the others.
+    Each owner runs one block at a time, and the owners take turns. That way, a busy owner can't starve the others.
 
     Args:
         per_owner: How many blocks an owner may have. More of them raise `TooManyAnswers`.

@@ -58,7 +58,7 @@ def clean(text: str) -> str:
 
 
 def clean_line(text: str, limit: int = 0) -> str:
-    """Does the same and joins the lines, so that the text can't imitate our messages. A limit of 0 keeps all of it."""
+    """Like `clean`, but joins the lines so that the text can't imitate our messages. A limit of 0 keeps all of it."""
     kept = " ".join(clean(text).split())
     return kept if not limit or len(kept) <= limit else f"{kept[: limit - 1]}…"
 

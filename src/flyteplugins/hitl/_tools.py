@@ -1,4 +1,4 @@
-"""`requires_approval`: a person approves each call of an agent's tool."""
+"""`requires_approval`: a person approves each call to an agent's tool."""
 
 from __future__ import annotations
 
@@ -39,27 +39,27 @@ def requires_approval(tool: F, /, **options: Unpack[ToolOptions]) -> F: ...
 @overload
 def requires_approval(**options: Unpack[ToolOptions]) -> Callable[[F], F]: ...
 def requires_approval(tool: Any = None, /, **options: Unpack[ToolOptions]) -> Any:
-    """Asks a person before each call of a tool. They can run it, edit its arguments first, or decline it.
+    """Asks a person before each call to a tool. They can run it, edit its arguments first, or decline it.
 
     If a restarted task makes the same call again, it gets the recorded result, and the tool doesn't run twice.
 
     Args:
         tool: A function or method, plain or async, a Flyte task, or a tool of `flyte.ai.agents`.
-        **options: The options below, and those that `approve` passes on to `new_event`. Functions of the arguments get
-            all of them as keywords.
+        **options: The options below, and those that `approve` passes on to `new_event`. Callbacks get all of the
+            tool's arguments as keywords.
 
     Other Parameters:
         when (Callable): A function of the arguments, plain or async. If it returns `False`, the tool runs without
-            asking. If it raises `hitl.Invalid`, the arguments are rejected, also after a person has edited them.
+            asking. If it raises `hitl.Invalid`, the arguments are rejected, even if a person has edited them.
         remember (Sequence[str]): Names of arguments. The form offers not to ask again in this run for the same values.
         hide (Sequence[str]): Names of arguments that your own code passes, such as a connection. They aren't shown or
             recorded. `self` and the run contexts of frameworks are always hidden.
-        key (Callable): A function of the arguments. Calls of one task with the same key are one call, which runs once.
+        key (Callable): A function of the arguments. Within a task, calls with the same key only run once.
         name (str): The name of the event. Defaults to the name of the function.
         prompt (str): The message on the form, in Markdown. Defaults to the first paragraph of the docstring.
         show (object): What to show next to the form, or a function of the arguments that returns it.
         on_timeout (bool): Whether the tool runs if nobody answers in time. By default, the call is declined.
-        idempotency_key (str): Outside of a task, lets a later process find the calls of this one.
+        idempotency_key (str): Outside of a task, lets a later process find this process's calls.
 
     Returns:
         A tool with the same name, signature and docstring. If it returns `str`, a declined call returns the reason.
@@ -137,7 +137,7 @@ class Tool:
 
 @SyncAsync
 async def _block_on(step: Callable[..., Any], *args: Any) -> Any:
-    """Runs a step on our own loop. It needs threads, and waiting tools may have taken all those of Flyte's loop."""
+    """Runs a step on our own loop. It needs threads, and waiting tools may have used up Flyte's thread pool."""
     return await asyncio.wrap_future(background.submit(functools.partial(step, *args), contextvars.copy_context()))
 
 

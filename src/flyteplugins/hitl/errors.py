@@ -1,4 +1,4 @@
-"""All errors of this package.
+"""All errors that this package raises.
 
 ```text
 HitlError                       500
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
 
 class HitlError(Exception):
-    """The base class of all errors of this package.
+    """The base class for this package's errors.
 
     Args:
         detail: What is wrong, why, and how to fix it.
@@ -237,7 +237,7 @@ class TooManyAnswers(HitlError):
 
 
 class Declined(HitlError):
-    """A call of a tool with `requires_approval` wasn't approved. Pass the message on to the model.
+    """A call to a tool with `requires_approval` wasn't approved. Pass the message on to the model.
 
     Attributes:
         reason: The reason that the person or the rule gave. May be empty.

@@ -79,7 +79,7 @@ def _check_words(shown: Any) -> None:
 
 
 def _with_names(attachments: Sequence[Attachment]) -> tuple[Attachment, ...]:
-    """Checks that names are unique. An image without a name gets that of its file, if no other attachment uses it."""
+    """Checks that names are unique. An image without a name gets its file name, if no other attachment uses it."""
     given = Counter(attachment.name for attachment in attachments if attachment.name)
     taken = Counter(attachment.name or attachment.files[0].file_name for attachment in attachments)
     named = []

@@ -16,7 +16,7 @@ _FOLDER = "requests"
 _READS_AT_ONCE = 64
 
 Place = tuple[str, str | None, int]
-"""Where in its workflow a question is asked: its name, its key, and its turn."""
+"""The position of a question in its workflow: its name, its key, and its turn."""
 
 
 def place_of(request: Request) -> Place:
@@ -51,7 +51,7 @@ async def list_requests(store: Store, origin_id: str | None = None) -> list[Requ
 
 
 class RequestHistory:
-    """The requests that one attempt of a task knows of. Safe to use from any thread and event loop.
+    """The requests that one attempt of a task knows about. Safe to use from any thread and event loop.
 
     An attempt may have several origins, because Flyte runs a trace as a separate action.
     """

@@ -85,7 +85,7 @@ class OpenRequests:
     Attributes:
         requests: The next deadline first.
         damaged: One error for each request that could not be read, naming it.
-        more: How many more there are than the limit.
+        more: The number of questions beyond the limit.
     """
 
     requests: Sequence[Request] = ()
@@ -124,7 +124,7 @@ ALL_QUESTIONS = InboxFilter()
 async def open_requests(service: Service, limit: int | None = None, only: InboxFilter = ALL_QUESTIONS) -> OpenRequests:
     """Reads open questions, the next deadline first."""
     if not await service.store.exists(SIGNING_KEY_PATH):
-        return OpenRequests()  # The store is new, and reading on would create the key.
+        return OpenRequests()  # The store is new, and reading further would create the key.
     requests: list[Request] = []
     damaged: list[DamagedRecord] = []
     more = 0
@@ -143,7 +143,7 @@ async def open_requests(service: Service, limit: int | None = None, only: InboxF
 
 
 async def open_ids(service: Service, only: InboxFilter) -> AsyncGenerator[str, None]:
-    """Lists the IDs of open questions, without reading them. Some may be closed already."""
+    """Lists the IDs of open questions, without reading them. Some may already be closed."""
     # Questions past their deadline come first by name, and are skipped.
     start = f"{_OPEN}/{_timestamp(await service.now())}"
     if only.after is not None:

@@ -30,8 +30,8 @@ class FormLink:
     """The link to a form.
 
     Attributes:
-        token: Proves the right to see and answer the request.
-        inbox_key: Proves the right to see all questions of the run.
+        token: Grants access to view and answer the request.
+        inbox_key: Grants access to all of the run's questions.
     """
 
     request: Request
@@ -107,7 +107,7 @@ class Links:
         return hmac.compare_digest(self._secret, secret.encode())
 
     def store_id(self) -> str:
-        """A public ID that tells this store from others."""
+        """A public ID that identifies this store."""
         return self._derive("store-id", b"", _ORIGIN_BYTES)
 
     def origin_id(self, origin: bytes) -> str:
@@ -136,7 +136,7 @@ class Links:
             raise AccessDenied(
                 "The link's token is missing. Open the whole link as it was printed or shown in the task's report."
             )
-        # This compares the text because several texts decode to the same signature.
+        # Compare the strings, because several strings decode to the same signature.
         if not hmac.compare_digest(self._signer.get_signature(request_id), _to_bytes(token)):
             raise AccessDenied("The link's token does not match this question. Copy the whole link again.")
 
@@ -220,7 +220,7 @@ def _to_bytes(text: str) -> bytes:
 
 @dataclass(frozen=True, kw_only=True)
 class Credentials:
-    """What a caller sends to prove its right to a request.
+    """What a caller sends to get access to a request.
 
     The token is the stronger of the two: it opens the question's pages. The response path lets a program answer,
     upload files and read the status, and must never lead to a token.

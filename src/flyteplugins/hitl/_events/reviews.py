@@ -33,7 +33,7 @@ _ITEMS_AT_ONCE = 500
 
 
 async def similar_items(service: Service, request: Request, number: int) -> Sequence[int]:
-    """The numbers of the items in the same group as one item. Without groups, of those that look the same."""
+    """The numbers of the items in the same group as one item. Without groups, identical items match."""
     _check_numbers(request, [number], "item")
     review = review_of(request)
     (wanted,) = await service.review_items.items(review, number, 1)
@@ -65,7 +65,7 @@ async def save_decisions(
     """
     await service.authorize(request, proof)
     await service.check_open(request)
-    # Ten thousand at once take a second to check.
+    # Validating 10,000 decisions takes a second.
     decided = await asyncio.to_thread(_checked, request, decisions, withdrawn)
     # Validating it again would copy a decision for each of its items, before the size is checked.
     batch = Batch.model_construct(
@@ -280,7 +280,7 @@ def _items_path(digest: str) -> str:
 # Progress
 
 SNAPSHOT_EVERY = 64
-"""Entries between two snapshots. There may be more if a writer was killed."""
+"""The number of entries between snapshots. There may be more if a writer was killed."""
 
 MAX_NONCES = 1_000
 """A batch that is sent again after this many others counts as a new one."""
@@ -367,7 +367,7 @@ class Progress:
 
     def _keep(self, request_id: str, state: ReviewState) -> None:
         cached = self._cache.pop(request_id, None)
-        # Calls at the same time may finish in any order.
+        # Concurrent calls may finish in any order.
         self._cache[request_id] = state if cached is None or cached.number <= state.number else cached
         while len(self._cache) > _CACHED_LOGS:
             self._cache.popitem(last=False)

@@ -28,24 +28,24 @@ logger = logging.getLogger("flyteplugins.hitl")
 T = TypeVar("T")
 
 POLL_SECONDS = 0.4
-"""Between two reads of a doorbell."""
+"""Time between doorbell reads."""
 
 LONGEST_INTERVAL = 600.0
 """The longest poll interval, in seconds, even if the author asks for more."""
 
 _SHORTEST_PAUSE = 0.05
-"""Between two polls of a store that takes longer than the usual interval to answer."""
+"""Minimum time between polls, for stores that respond more slowly than we poll."""
 
 _PAUSE_AFTER_A_BUG = 5.0
 
 _UPKEEP_SECONDS = 15.0
-"""Between two calls of `upkeep`. The pod of an aborted run has 30 seconds left to close its questions."""
+"""Time between `upkeep` calls. The pod of an aborted run has 30 seconds left to close its questions."""
 
 _DOORBELLS_A_POLL = 32
 """A laptop may run hundreds of tasks in one process. Beyond this many, each doorbell is read less often."""
 
 _FEW = 4
-"""Up to this many questions of one task, reading each outcome costs less than a listing."""
+"""If a task has at most this many questions, reading each outcome costs less than a listing."""
 
 _looking = Slots(64)
 """Limits the waits that use the store at the same time. A task may ask thousands of questions with one deadline."""
@@ -76,7 +76,7 @@ class Wait:
         self._bell = asyncio.Event()
 
     async def rung(self, seconds: float | None = None) -> None:
-        """Waits until there is a reason to look, or until the time is up."""
+        """Sleeps until woken, or until the timeout."""
         await (self._bell.wait() if seconds is None else set_within(self._bell, seconds))
         self._bell.clear()
 
@@ -87,7 +87,7 @@ class Wait:
         """Keeps the waiting coroutine alive while the interpreter exits.
 
         Flyte's loop just stops then. Python would destroy coroutines that nothing refers to, and Flyte's would print
-        tracebacks below the one of Ctrl-C.
+        tracebacks after the one for Ctrl-C.
         """
         self._call_soon(self._loop.call_later, _HOLD_SECONDS, self._bell.set)
 
@@ -101,7 +101,7 @@ class Waiter:
     """Waits for outcomes, on any event loop of the process. The poller runs on the loop given as `runs_on`.
 
     Args:
-        upkeep: Called regularly with the requests that are waited for. If it raises a `HitlError`, so do all waits.
+        upkeep: Called regularly with the pending requests. If it raises a `HitlError`, so do all waits.
     """
 
     def __init__(
@@ -169,7 +169,7 @@ class Waiter:
         return response
 
     async def _validate(self, wait: Wait, check: CheckAnswer) -> None:
-        """Validates the answers to a request in order, until one is accepted. Rings the wait after each.
+        """Validates the answers to a request in order, until one is accepted. Wakes the wait after each one.
 
         It is safe to kill the workflow at any time: the result is stored as a verdict before anything else happens, and
         the next attempt continues from there.
@@ -202,7 +202,7 @@ class Waiter:
                     verdict = await self._retried(partial(answers.judge, number, errors))
                 wait.ring()
                 if verdict.accepted:
-                    return  # Looking for the outcome writes it.
+                    return  # `Service.settle` writes the outcome.
                 number += 1
         finally:
             self._waits.discard(news)
@@ -299,7 +299,7 @@ class Waiter:
             return False
 
     async def _poll(self) -> None:
-        """Reads the doorbells, and looks for news wherever one has changed."""
+        """Reads the doorbells, and checks for answers if one has changed."""
         origins = {wait.origin_id for wait in tuple(self._waits)}
         self._heard = {origin_id: value for origin_id, value in self._heard.items() if origin_id in origins}
         now = asyncio.get_running_loop().time()
@@ -354,7 +354,7 @@ _LONGEST_RETRY_PAUSE = 5.0
 def backoff(failures: int, longest: float | None = None) -> float:
     """The pause before the next retry, in seconds. It doubles with each failure."""
     pause = min(_FIRST_PAUSE * 2.0 ** min(failures - 1, 20), longest or _LONGEST_PAUSE)
-    return jitter(pause)  # The jitter keeps many processes from coming back at once.
+    return jitter(pause)  # The jitter keeps many processes from retrying at the same time.
 
 
 class Retries:
@@ -378,7 +378,7 @@ class Retries:
             except HitlError as error:
                 now = time.monotonic()
                 if error.retry_for_seconds != limit:
-                    # An outage can look like missing rights for a moment, so each kind of error has its own time.
+                    # An outage can look like a permission error for a moment, so each kind of error has its own timer.
                     limit, since = error.retry_for_seconds, now
                 seconds = Settings.from_environment().retry_seconds
                 if now - since >= limit or now - began >= seconds:

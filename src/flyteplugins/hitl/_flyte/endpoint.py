@@ -1,4 +1,4 @@
-"""Finds out whether an app of this package answers at an address, and which store it uses."""
+"""Checks whether our app responds at an address, and which store it uses."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _NOT_YET = (408, 425, 429, 500, 502, 503, 504)
 
 
 class Answering(Enum):
-    """Who answers at an address."""
+    """The kind of server at an address."""
 
     OURS = "an app"
     SIGN_IN = "a sign-in page"
@@ -49,12 +49,12 @@ class Answering(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class Probed:
-    """What an address answers.
+    """The result of probing an address.
 
     Attributes:
-        who: Who answers.
+        who: The kind of server that responded.
         detail: A description, if it isn't an app of this package.
-        is_error: Whether the answer is an HTTP error, as from a gateway whose app is away.
+        is_error: Whether the response is an HTTP error, such as from a gateway whose app is down.
         store: The ID of the app's store, as `Links.store_id` returns it; `None` if it isn't known.
         store_problem: Why the app can't use its store; `None` if it can, or if it isn't known.
         version: The version of the app.
@@ -71,7 +71,7 @@ class Probed:
 
 
 async def probe(address: str, seconds: float = PROBE_SECONDS) -> Probed:
-    """Finds out who answers at an address. An app gets ten more seconds to check its store."""
+    """Finds out what is running at an address. An app gets ten more seconds to check its store."""
     leads_to = ""
     try:
         reply = await _fetch(f"{address}{_HEALTH}", seconds)
@@ -116,7 +116,7 @@ async def is_script_app(port: int, links: Links) -> bool:
 
 
 async def _fetch(url: str, seconds: float) -> httpx.Response:
-    # A proxy for the internet can't reach these hosts, and its error would look like one of the app.
+    # A proxy for the internet can't reach these hosts, and its error would look like the app's.
     host = urlsplit(url).hostname or ""
     is_near = host in ("localhost", "127.0.0.1", "::1") or host.endswith((".localhost", ".cluster.local"))
     headers = {"Accept": "application/json"}
@@ -133,7 +133,7 @@ async def _fetch(url: str, seconds: float) -> httpx.Response:
 
 
 def _onward(location: str, address: str) -> str:
-    """The address that another one redirects to with the same path, as from http to https; otherwise empty."""
+    """The target of a redirect that keeps the path, such as from http to https. Otherwise empty."""
     onward = location.removesuffix(_HEALTH)
     is_same_path = urlsplit(location).path == urlsplit(address + _HEALTH).path and not urlsplit(location).query
     return onward if is_same_path and onward != address else ""

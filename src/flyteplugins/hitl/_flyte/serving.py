@@ -56,7 +56,7 @@ _TEMPORARY = (
     *(Code.INTERNAL, Code.ABORTED, Code.UNAVAILABLE, Code.ALREADY_EXISTS),
     *(Code.DEADLINE_EXCEEDED, Code.RESOURCE_EXHAUSTED, Code.UNKNOWN),
 )
-"""What Flyte answers while it restarts, or when another task does the same at the same time."""
+"""The errors that Flyte returns while it restarts, or when two tasks make the same call at once."""
 
 _STORE = variable_of("store")
 _ENDPOINT = variable_of("endpoint")
@@ -68,7 +68,7 @@ _CALL_SECONDS = 15.0
 """How long one call to Flyte may take. Its client tries several times within it."""
 
 _OLD_REPORT_SECONDS = 45.0
-"""How long after a start Flyte may report the state before it: the open-source backend caches it for 30 seconds."""
+"""How long after a start Flyte may report the old state: the open-source backend caches it for 30 seconds."""
 
 _PROBLEM_SECONDS = 120.0
 """How long an app may fail before we give up. A registry may be down, or an operator may be working on the app."""
@@ -334,7 +334,7 @@ class ServedApp:
             raise AppUnavailable(error.detail)
 
     async def _running(self) -> FlyteApp | None:
-        """Finds the app, and starts it unless it runs."""
+        """Finds the app, and starts it if it isn't running."""
         try:
             app = await self._find()
             if app is None or app.status in _DOWN or app.is_outdated:

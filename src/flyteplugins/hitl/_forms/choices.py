@@ -43,7 +43,7 @@ from .values import (
 )
 
 MAX_BUTTONS = 5
-"""More options than this are shown as a list to select from."""
+"""More options than this are shown as a dropdown."""
 
 _APPROVED, _REASON, _ARGUMENTS, _REMEMBER = "approved", "reason", "arguments", "remember"
 
@@ -66,7 +66,7 @@ def _default_label(value: JsonValue) -> str:
 
 
 class ChoiceType(FieldType):
-    """One of several options: buttons or radio buttons for a few, a list to select from for more."""
+    """One of several options: buttons or radio buttons for a few, a dropdown for more."""
 
     name = "choice"
 
@@ -367,7 +367,7 @@ VARIANT = "type"
 """The form entry that says which type was chosen."""
 
 _EMPTY = "empty"
-"""The form entry that tells an empty text from no answer."""
+"""The form entry that distinguishes an empty string from no answer."""
 
 _JSON_TYPES: Mapping[type, tuple[str, ...]] = {
     bool: ("boolean",),
@@ -381,7 +381,7 @@ _JSON_TYPES: Mapping[type, tuple[str, ...]] = {
 
 
 class OptionalType(FieldType):
-    """A value or `None`. An empty field means `None`, unless the form says that it is an empty text."""
+    """A value or `None`. An empty field means `None`, unless the form says that it is an empty string."""
 
     name = "optional"
 
@@ -437,7 +437,7 @@ class OptionalType(FieldType):
         if isinstance(self.inner, TextType):
             return replace(field, is_empty_text=context.entries.one(nested_name(context.name, _EMPTY)) is not None)
         nothing = Choice(key="", label="No answer", is_chosen=not context.entries.one(context.name))
-        # First in a list to select from, last among buttons.
+        # First in a dropdown, last among buttons.
         choices = (nothing, *field.choices) if field.kind == "select" else (*field.choices, nothing)
         return replace(field, choices=choices)
 

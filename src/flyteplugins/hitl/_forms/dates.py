@@ -70,7 +70,7 @@ class DateType(FormatType):
 class ClockType(FormatType):
     """Base class for values with a time of day.
 
-    Browser inputs keep milliseconds at most. A finer value travels along in a hidden entry, which counts as long as the
+    Browser inputs keep milliseconds at most. A finer value is sent in a hidden entry, which is used as long as the
     person doesn't change the visible one.
     """
 
@@ -276,7 +276,7 @@ def _as_input_value(text: str) -> str | None:
 
 
 def _comparable(text: str) -> str:
-    """One spelling per time: browsers leave out seconds that are zero."""
+    """Normalizes a time, because browsers leave out seconds that are zero."""
     whole, _, fraction = text.strip().replace(" ", "T", 1).removesuffix("Z").partition(".")
     clock = whole if whole.count(":") > 1 else f"{whole}:00"
     return f"{clock}.{fraction.ljust(6, '0')}"

@@ -1,4 +1,4 @@
-"""Fields for files. Files are uploaded beside the form, and the answer contains the upload's ID."""
+"""Fields for files. Files are uploaded separately, and the answer contains the upload's ID."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ class Node:
     Attributes:
         trail: All references followed so far.
         is_again: Whether one of them was followed twice, so the type is recursive.
-        is_initial: Whether it reads what a form starts with, which may have gaps.
+        is_initial: Whether it parses a form's initial value, which may be incomplete.
     """
 
     schema: Mapping[str, Any]

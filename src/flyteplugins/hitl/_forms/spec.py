@@ -1,4 +1,4 @@
-"""What a question asks for: a Python type, its schema, and the way from a stored answer back to a Python value."""
+"""What a question asks for: a Python type, its schema, and how to convert a stored answer to a Python value."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Large content, written and read in parts. What a question shows is stored under the hash of its content."""
+"""Large content, written and read in parts. Attachments are stored under their content hash."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from .objects import ERRORS
 from .store import Store
 
 CHUNK_BYTES = 256 * 1024
-"""Read at a time. A slow client keeps some of these in memory."""
+"""The size of one read. A slow client keeps a few chunks in memory."""
 
 PART_BYTES = 8 * 1024 * 1024
-"""Sent to a bucket at a time. S3 allows 10,000 parts per object, so 80 GB."""
+"""The part size for uploads. S3 allows 10,000 parts per object, or 80 GB."""
 
 _PARTS_AT_ONCE = 3
 _LOCAL_PART_BYTES = 1024 * 1024
@@ -174,7 +174,7 @@ class Blobs:
         return self._objects.stream(_path(digest), start, end)
 
     async def whole(self, digest: str, limit: int) -> bytes:
-        """Reads something of at most `limit` bytes."""
+        """Reads a blob of at most `limit` bytes."""
         content = await self._objects.whole(_path(digest), limit)
         if hashlib.sha256(content).hexdigest() != digest:
             raise DamagedRecord(f"{_path(digest)} was changed by another program. Delete it, and ask again.")
@@ -203,7 +203,7 @@ def _measure(content: Path | bytes) -> tuple[str, int]:
 
 
 def _verified_chunks(content: Path | bytes, expected: str) -> Iterator[bytes]:
-    """Reads the content again. The last chunk comes only if the hash is still the expected one."""
+    """Reads the content again. Yields the last chunk only if the hash still matches."""
     digest, last = hashlib.sha256(), b""
     for chunk in _chunks(content):
         if last:

@@ -62,7 +62,7 @@ class LocalFolder:
             file.remove()
 
     def new_file(self, path: str) -> TemporaryFile:
-        """A file that nobody sees until `publish` gives it its name."""
+        """Returns a file that is hidden until `publish` gives it its name."""
         return TemporaryFile(_temporary_name(self.root / path), self._mode)
 
     def publish(self, file: TemporaryFile, path: str, *, overwrite: bool = False, is_durable: bool = True) -> None:
@@ -109,7 +109,7 @@ class LocalFolder:
         return (self.root / path).is_dir()
 
     def _sync_names(self, folder: Path) -> None:
-        """Makes the names in a folder durable, and at its first use the names of the folder and its parents."""
+        """Makes the names in a folder durable, and on first use also syncs its parents."""
         _sync_folder(folder)
         if folder not in self._synced_folders:
             for parent in folder.parents:
@@ -141,7 +141,7 @@ class TemporaryFile:
                 rest = rest[os.write(descriptor, rest) :]
 
     def finish(self, *, sync: bool) -> None:
-        """Closes the file, after the disk has all of it if `sync` is true.
+        """Closes the file, after flushing it to disk if `sync` is true.
 
         Raises:
             OSError: The write failed. Don't retry with the same file: the next call may succeed although data is lost.

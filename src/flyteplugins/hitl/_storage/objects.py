@@ -41,7 +41,7 @@ T = TypeVar("T")
 Mode = Literal["create", "overwrite"]
 
 CALL_SECONDS = 15.0
-"""The time limit of one call, retries included. People don't wait longer."""
+"""The timeout for one call, including retries. People won't wait longer."""
 
 RETRY_PAUSES = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 """Pauses between tries, in seconds. obstore itself retries for about 0.1 seconds only."""
@@ -66,11 +66,11 @@ _SET_STORE = (
     "Set FLYTE_HITL_STORE to a folder, or to a URL such as s3://bucket/hitl, az://container/hitl or gs://bucket/hitl."
 )
 _PASSING_DISK_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.ESTALE, errno.EMFILE, errno.ENFILE)
-"""Someone may free space, or the disk may come back. A folder without write permission stays as it is."""
+"""Someone may free space, or the disk may come back. A missing permission won't fix itself."""
 
 
 class ObjectExists(Exception):
-    """The store says that the object exists. Only the object itself tells whose it is."""
+    """The store says that the object exists. Read it to find out who wrote it."""
 
 
 class Backend:
@@ -102,7 +102,7 @@ class Backend:
             folder = LocalFolder(root, fsync=fsync)
             return cls(_open_folder(folder), url=str(root), folder=folder)
         options = options or {}
-        # Timeouts and retries are ours because a person is waiting.
+        # We set our own timeouts and retries, because a person is waiting.
         others = {name: value for name, value in options.items() if name not in ("client_options", "retry_config")}
         http = _plain_http(url, options.get("client_options", {}))
 
@@ -123,7 +123,7 @@ class Backend:
         return cls(store, url=shown_url, bulk=bulk)
 
     async def put(self, path: str, content: bytes, mode: Mode, *, is_durable: bool = True) -> None:
-        """Writes a small object. An overwrite is retried; a create is not, because its reply may have been lost.
+        """Writes a small object. Overwrites are retried. Creates aren't, because its reply may have been lost.
 
         Raises:
             ObjectExists: The object exists, or the store says so: see `docs/explanation/storage.md`.
@@ -244,7 +244,7 @@ class Backend:
             raise self.unavailable(verb, path, last_error) from None
 
     async def bounded(self, call: Awaitable[T], verb: str, path: str) -> T:
-        """Awaits a call for as long as one may take."""
+        """Awaits a call with the standard timeout."""
         try:
             return await within(CALL_SECONDS, call)
         except asyncio.TimeoutError:
@@ -340,7 +340,7 @@ _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:")
 def url_problem(url: str) -> str | None:
     """Why a store's URL is probably a typo, or `None` if it looks right.
 
-    Without this check, `s3:/bucket` would be a folder, and the app and the workflow would never meet.
+    Without this check, `s3:/bucket` would be a folder, and the app and the workflow wouldn't share a store.
     """
     if "://" not in url:
         return "A URL needs `//`. If this is a folder, add `./` at the start." if _SCHEME.match(url) else None

@@ -34,7 +34,7 @@ def path_by_origin(folder: str, request_id: str) -> str:
 
 
 def canonical_json(value: Mapping[str, Any] | list[Any]) -> bytes:
-    """JSON with a single spelling for each value, for hashing."""
+    """Serializes equal values to identical JSON, for hashing."""
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
 
 
@@ -74,7 +74,7 @@ class Record(Frozen):
         return self.model_dump_json(indent=2).encode()
 
     def belongs_at(self, path: str) -> bool:
-        """Whether the path is right for this record. For a copy of another request's record it isn't."""
+        """Whether the path is right for this record. Detects records copied from another request."""
         return True
 
     @classmethod
@@ -110,7 +110,7 @@ class Fallback(Frozen):
 
 
 class Initial(Frozen):
-    """The value that fills in the form at first. For an object, some members may be missing."""
+    """The value that prefills the form. For an object, some members may be missing."""
 
     value: JsonValue
 
@@ -220,14 +220,14 @@ class Origin(Frozen):
         return hashlib.sha256(canonical_json(run)).hexdigest()[:RUN_ID_CHARACTERS]
 
     def is_unique_to_process(self) -> bool:
-        """Whether no later process can ask the same again: a script, or a local run without a name of its own."""
+        """Whether no later process can have this origin: a script, or an unnamed local run."""
         return not self.project and _GENERATED_RUN.fullmatch(self.run) is not None
 
 
 def identity_of(
     origin: Origin, *, name: str, idempotency_key: str | None, occurrence: int, fingerprint: str, generation: int
 ) -> bytes:
-    """What tells one request from another. The request's ID is a hash of it, so asking again finds the same request.
+    """Identifies a request. The request's ID is a hash of it, so asking again finds the same request.
 
     See `Request` for the parameters.
     """
@@ -359,7 +359,7 @@ DeliveryKind = Literal["message", "reminder", "on_asked"]
 
 
 class Delivery(RequestRecord):
-    """How a notification to one recipient went. It never contains the address."""
+    """The result of notifying one recipient. It never contains the address."""
 
     kind: DeliveryKind
     service: str
@@ -374,7 +374,7 @@ class Delivery(RequestRecord):
 
 
 class Message(Record):
-    """The questions of a message that was about several. Its link opens an inbox with only these."""
+    """A message about several questions. Its link opens an inbox with only these questions."""
 
     request_ids: tuple[str, ...]
 
@@ -407,7 +407,7 @@ class CallResult(Record):
 
 
 class SigningKey(Record):
-    """The store's secret key. Anyone who can read it can answer every question, so guard the store."""
+    """The store's secret key. Anyone who can read it can answer every question, so protect the store."""
 
     secret: Annotated[str, Field(min_length=43, repr=False)]
 

@@ -23,7 +23,7 @@ from .._text import clean_line
 _MAX_LINKS = 10
 
 _SIZES = ((1_000, _MAX_LINKS), (200, _MAX_LINKS), (200, 0), (40, 0))
-"""Characters of a prompt and optional links. A message has the first size that fits its service."""
+"""Pairs of prompt length and link count. A message uses the first size that fits its service."""
 
 _LINK_FORMATS = {"text": "{label}: {url}", "markdown": "[{label}]({url})", "html": '<a href="{url}">{label}</a>'}
 
@@ -65,7 +65,7 @@ class Notification:
         return body
 
     def _paragraphs(self, characters: int, max_links: int) -> Iterator[tuple[str, str | None]]:
-        """Yields the text of each paragraph, and where it leads."""
+        """Yields the text of each paragraph, and its link."""
         first = self.links[0]
         if self.inbox_url:
             for link in self.links[:max_links]:
@@ -88,7 +88,7 @@ def _paragraph(markup: str, text: str, url: str | None) -> str:
     escape = html.escape if markup == "html" else str
     content = escape(text)
     if url is not None:
-        # Chat programs take these characters of a token for emphasis, or for punctuation after the link.
+        # Chat apps mistake these characters in a token for emphasis, or for punctuation after the link.
         page, _, query = url.partition("?")
         query = query.replace("_", "%5F").replace("-", "%2D")
         content = _LINK_FORMATS[markup].format(label=content, url=escape(f"{page}?{query}"))
@@ -97,7 +97,7 @@ def _paragraph(markup: str, text: str, url: str | None) -> str:
 
 @dataclass(kw_only=True)
 class SendResult:
-    """How an attempt to send went.
+    """The result of an attempt to send a message.
 
     Attributes:
         error: Why it failed, in our own words. `None` if it succeeded.

@@ -1,4 +1,4 @@
-"""One call of a tool that needs approval: who decides, and the records that keep it from running twice."""
+"""One call to a tool that needs approval: who decides, and the records that keep it from running twice."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _AGAIN = (
 
 
 class ToolCall:
-    """A call of a tool. Only the process that creates a start record may run the tool, once.
+    """A tool call. Only the process that creates a start record may run the tool, once.
 
     Attributes:
         result: What the caller gets if the tool doesn't run.
@@ -100,7 +100,7 @@ class ToolCall:
         return result
 
     async def _claim(self) -> bool:
-        """Gets the right to run the tool. Returns `False` if the call has a result, or raises `Declined`."""
+        """Claims the right to run the tool. Returns `False` if the call has a result, or raises `Declined`."""
         earlier: CallStart | None = None
         for number in itertools.count():
             if await self._load_result():
@@ -240,12 +240,12 @@ class ToolCall:
         return {name: self._bound.arguments[name] for name in self._proposed}
 
     async def _apply(self, function: Callable[..., object], edits: Mapping[str, Any] | None = None) -> Any:
-        """Calls one of the author's functions of the arguments. It may block, so it can't run on this loop."""
+        """Calls one of the author's callbacks with the arguments. It may block, so it can't run on this loop."""
         result = await in_daemon_thread(partial(function, **{**self._bound.arguments, **(edits or {})}))
         return await result if inspect.isawaitable(result) else result
 
     def _digest(self, *parts: object) -> str:
-        """Hashes something about this tool. It may contain secrets, so only `call_id` of it may be stored."""
+        """Hashes something about this tool. It may contain secrets, so only store its `call_id`."""
         function = self._tool.function
         content = [function.__module__, function.__qualname__, self._tool.name, self._scope, *parts]
         return hashlib.sha256(canonical_json(plain(content, secrets=True))).hexdigest()

@@ -61,7 +61,7 @@ class RequestState(BaseModel):
     deadline: datetime | None
     outcome: Outcome | None
     check: AnswerCheck | None = Field(
-        description="Of the `candidate`, or of the latest answer. `null` if the workflow doesn't validate answers."
+        description="The state of the requested answer, or of the latest one. `null` if none needs validation."
     )
 
 
@@ -81,7 +81,7 @@ class SavedAnswer(BaseModel):
 
 
 class PageState(BaseModel):
-    """The reply to the script of an open page."""
+    """What an open page polls for."""
 
     proof: str
     status: Status | None = None
@@ -221,7 +221,7 @@ async def state_for_page(
 async def _read_state(
     state: AppState, request: Request, candidate: int | None
 ) -> tuple[Response | None, Check | None, Status]:
-    """Reads the outcome of a question, the check of the candidate (or of the latest answer), and the status."""
+    """Reads the outcome of a question, the check of one answer (by default, the latest), and the status."""
     latest = await state.service.latest_check(request)
     check = latest
     if latest is not None and candidate is not None and candidate != latest.number:

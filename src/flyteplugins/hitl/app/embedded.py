@@ -46,7 +46,7 @@ class EmbeddedApp:
         return f"http://{LOOPBACK}:{self.port}"
 
     def start(self) -> None:
-        """Starts the thread, unless it runs already."""
+        """Starts the thread, unless it's already running."""
         if self._thread.ident is None:
             self._thread.start()
 

@@ -1,4 +1,4 @@
-"""Attachments on pages, downloads of attachments and uploads, and uploads of files to answer with."""
+"""Shows attachments on pages, and handles downloads and uploads."""
 
 from __future__ import annotations
 
@@ -164,7 +164,7 @@ INLINE_TYPES = frozenset(
         *("video/mp4", "video/webm", "video/ogg", "application/pdf"),
     }
 )
-"""The types that a browser may open. It can only download all others."""
+"""The types that a browser may open. All others are downloads."""
 
 # `sandbox` without exceptions forbids scripts, forms and windows, and gives the file a unique origin. The rest lets the
 # browser's own viewers for images and videos work.
@@ -240,7 +240,7 @@ async def attachment(
     responses={200: {"description": "OK", "content": {"application/json": {}}}},
 )
 async def table(http_request: HttpRequest, request: _RequestByTokenOrKey) -> HttpResponse:
-    """Sends the cells of the table as JSON, for the script of the page."""
+    """Sends the cells of the table as JSON, for the page's script."""
     stored = request.question.table
     if stored is None:
         raise AttachmentNotFound("This question has no table to edit. Open its form.")

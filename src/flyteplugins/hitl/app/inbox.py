@@ -1,4 +1,4 @@
-"""The inbox: all questions of a run or store that wait for an answer, on one page."""
+"""The inbox: all questions of a run or store that are waiting for an answer, on one page."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ class InboxState(BaseModel):
 
 
 def inbox_query(connection: HTTPConnection) -> str:
-    """What the links of a page need to lead back to the inbox that it was opened from. Begins with `&` if not empty."""
+    """The query that links a page back to the inbox it was opened from. Begins with `&` if not empty."""
     given = connection.query_params
     return "".join(f"&{urlencode({name: given[name]})}" for name in ("inbox", "later") if name in given)
 
@@ -149,7 +149,7 @@ async def home(
     closed: Annotated[bool, Query(description="Show closed questions instead.")] = False,
     wait: Annotated[bool, Query(description="Open the next question as soon as it arrives.")] = False,
 ) -> HTMLResponse:
-    """Lists the questions that wait for an answer. Without a key, explains what this app is."""
+    """Lists the questions that are waiting for an answer. Without a key, explains what this app is."""
     opened = await opened_inbox(http_request)
     if opened is None:
         return await render(http_request, "home.html", version=__version__)
@@ -249,9 +249,9 @@ async def start(http_request: HttpRequest, code: str) -> RedirectResponse:
 
 
 def user_of_client(connection: HTTPConnection) -> int | None:
-    """The ID of the user behind a connection from this machine, or `None` if only the system knows it.
+    """The ID of the user behind a connection from this machine, or `None` if it's unknown.
 
-    Other systems than Linux don't show the addresses that a user opens to other users.
+    This only matters on Linux, where other users can see the addresses that you open.
     """
     if sys.platform != "linux":
         return None

@@ -40,7 +40,7 @@ async def render(
 
 
 def load_templates() -> None:
-    """Loads everything that pages are made with, so that the first person doesn't have to wait for it."""
+    """Preloads the templates and the Markdown parser, so that the first visitor doesn't have to wait."""
     render_markdown("")
     for name in _template_names:
         _environment.get_template(name)

@@ -42,7 +42,7 @@ MAX_CONNECTIONS = 200
 """These need at most about 100 MB together. A proxy in front of the app uses far fewer."""
 
 SILENT_SECONDS = 15.0
-"""A client that sends and reads nothing is disconnected after one to two times as long."""
+"""A client that sends and reads nothing is disconnected after one or two of these periods."""
 
 _MAX_HEAD_BYTES = 64 * 1024
 
@@ -86,7 +86,7 @@ class Connection(HttpToolsProtocol):
 
     def on_message_begin(self) -> None:
         if not self._has_replied():
-            # Browsers don't send a request before they have the reply to the last one.
+            # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
         super().on_message_begin()
 
@@ -236,7 +236,7 @@ def serve(
     def stop(*_: object) -> None:
         server.should_exit = True
 
-    # uvicorn would miss signals that come before it has started. After it has stopped, it raises those it got again.
+    # uvicorn would miss signals that come before it has started. After it has stopped, it re-raises the ones it got.
     before = {number: signal.signal(number, stop) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
         on_listening(f"http://{f'[{host}]' if ':' in host else host}:{actual_port}")

@@ -1,4 +1,4 @@
-"""What all routes need: the app's state, the question of an address, who answers, and limits on slow requests."""
+"""What all routes need: the app's state, the requested question, the responder, and limits on slow requests."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class AppState:
     """The state of an app.
 
     Attributes:
-        instance: An ID that `/health` returns, to tell this process from another one on the same port.
+        instance: An ID that `/health` returns, to distinguish this process from another one on the same port.
         ended_runs: Closes the questions of ended runs. `None` in the process of a workflow.
         unconfirmed: The questions with an accepted answer whose sender hasn't loaded the page that confirms it. A
             script on a laptop ends as soon as it has its answer, and the app with it, so the app waits for these first.
@@ -124,7 +124,7 @@ FILES = "files"
 
 
 def proof_of_app(token: str, connection: HTTPConnection) -> str:
-    """Proves to a page that an app of this store answers."""
+    """Proves to a page that it's talking to an app for this store."""
     _, port = connection.scope.get("server") or (None, None)
     return proof_on_port(token, port)
 

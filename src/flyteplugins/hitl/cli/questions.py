@@ -99,7 +99,7 @@ def check_as_json(check: Check) -> dict[str, Any]:
 
 
 def short_answer(request: Request, outcome: Response) -> str:
-    """The answer on one line, or an empty text if there is none."""
+    """The answer on one line, or an empty string if there is none."""
     if not outcome.has_value(request):
         return ""
     return clean_line(Form(request.question.answer_schema).text(outcome.value).replace("\n", "; "), 200)

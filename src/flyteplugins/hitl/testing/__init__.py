@@ -10,7 +10,7 @@ def test_a_good_model_is_deployed():
     assert "87%" in asked["deploy_model"].prompt
 ```
 
-Answers are validated like those of a person, so a test can't pass with an answer that the form would reject.
+Answers are validated like a person's, so a test can't pass with an answer that the form would reject.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def answers(
             An answer is a value of the requested type, or its JSON. For a file, pass its path or its bytes. For a data
             frame, pass the edited frame. An answer can also be a function, sync or async, that takes the
             `AskedQuestion` and returns the answer. For everything else, there are `in_turn`, `rejected`, `answered`,
-            `never`, `cancelled` and `left_open`. For calls of tools, there are `approved`, `edited` and `declined`.
+            `never`, `cancelled` and `left_open`. For tool calls, there are `approved`, `edited` and `declined`.
         allow_unused: Whether to accept answers to questions that are never asked.
 
     Returns:
@@ -139,7 +139,7 @@ def edited(**arguments: Any) -> Any:
 
 
 def declined(reason: str = "") -> Any:
-    """Declines the call of a tool with `requires_approval`.
+    """Declines a call to a tool with `requires_approval`.
 
     Args:
         reason: The reason, which the model gets.
@@ -272,7 +272,7 @@ class AskedQuestion:
 
     @property
     def arguments(self) -> dict[str, Any]:
-        """For the call of a tool, the arguments that the form starts with."""
+        """For a tool call, the arguments that the form starts with."""
         return dict(self.initial["arguments"])
 
     def __repr__(self) -> str:
@@ -338,7 +338,7 @@ class Asked:
 
 
 class AnswersFailure(AssertionError):
-    """The questions of the workflow and the answers of the test don't match."""
+    """The workflow's questions and the test's answers don't match."""
 
 
 class UnexpectedQuestion(AnswersFailure):

@@ -50,7 +50,7 @@ _LOOK_SECONDS = 0.01
 """Time between checks of a question that is left open. It's in memory, so checking is cheap."""
 
 _MAX_ANSWERS = 100
-"""Stops a function that only returns answers to reject."""
+"""Stops a function that only ever returns `rejected` answers."""
 
 _open_block: str | None = None
 """Where the open `testing.answers` block is."""
