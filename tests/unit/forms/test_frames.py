@@ -97,6 +97,12 @@ class TestPandas:
         assert moment is pd.NaT
         assert count is pd.NA
 
+    def test_an_emptied_cell_is_not_the_category_named_none(self) -> None:
+        frame = pd.DataFrame({"severity": pd.Categorical(["None", "Mild"])})
+        changes = read_changes(table_of(frame), {"edited": [[1, 0, None]]})
+
+        assert apply_changes(frame, changes)["severity"].isna().tolist() == [False, True]
+
     def test_ambiguous_local_times_need_an_offset(self) -> None:
         frame = pd.DataFrame({"at": pd.to_datetime(["2026-01-01"]).tz_localize(ZONE)})
         table = table_of(frame)

@@ -139,8 +139,8 @@ def _values(series: pd.Series[Any], column: Column) -> list[Any]:
 def _series(cells: list[Cell], column: Column, dtype: Any) -> Any:
     """New cells with exactly the type of their column."""
     if column.kind == "choice":
-        codes = {choice: code for code, choice in enumerate(column.choices)}
-        return pd.Series(pd.Categorical.from_codes([codes.get(str(cell), -1) for cell in cells], dtype=dtype))
+        codes: dict[Cell, int] = {choice: code for code, choice in enumerate(column.choices)}
+        return pd.Series(pd.Categorical.from_codes([codes.get(cell, -1) for cell in cells], dtype=dtype))
     values = as_values(cells, column)
     if column.kind == "datetime":
         counts = np.array([_NOT_A_TIME if value is None else value for value in values], dtype="int64")
