@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+import flyteplugins.hitl as hitl
 from flyteplugins.hitl import _ask, testing
 from flyteplugins.hitl.errors import InvalidParameter
 
@@ -42,6 +43,16 @@ def test_every_option_has_a_label(options: Any, things: dict[str, Any]) -> None:
 def test_invalid_options_are_an_error(options: Any, message: str) -> None:
     with pytest.raises(InvalidParameter, match=message):
         _ask._by_label(options)
+
+
+def test_none_can_be_the_default_option() -> None:
+    with hitl.testing.answers({"choice": hitl.testing.never()}):
+        assert hitl.choose("Which?", {"Small": 1, "Skip": None}, on_timeout=None) is None
+
+
+def test_at_least_cannot_exceed_the_number_of_options() -> None:
+    with hitl.testing.answers({}), pytest.raises(InvalidParameter, match="at_least=3"):
+        hitl.choose_several("Which?", ["a", "b"], at_least=3, at_most=5)
 
 
 def test_on_timeout_is_one_of_the_options() -> None:

@@ -358,7 +358,7 @@ async def choose_several(
     """
     by_label = _by_label(options)
     most = len(by_label) if at_most is None else at_most
-    if not 0 <= at_least <= most:
+    if not 0 <= at_least <= min(most, len(by_label)):
         raise InvalidParameter(
             f"`at_least={at_least}` and `at_most={at_most}` leave nothing to choose. Change one of them."
         )
@@ -437,7 +437,7 @@ def _label(option: Any) -> str:
 def _with_fallback_label(options: EventOptions, by_label: Mapping[str, Any], *, several: bool) -> EventOptions:
     """Replaces the value of `on_timeout` with its label, because the form only knows the labels."""
     fallback: Any = options.get("on_timeout", UNSET)
-    if fallback is UNSET or fallback is None:
+    if fallback is UNSET or (several and fallback is None):
         return options
     values: list[Any] = list(fallback) if several else [fallback]
     labels = [
