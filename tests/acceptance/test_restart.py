@@ -120,3 +120,12 @@ def test_an_interrupted_script_closes_its_question(run: str, tmp_path: Path) -> 
         again.wait_for_success()
 
     assert again.lines[-1] == "answer 11"
+
+
+def test_only_the_last_run_with_a_name_closes_their_question(run: str, tmp_path: Path) -> None:
+    with restartable(run, home=tmp_path) as first, restartable(run, home=tmp_path) as second:
+        assert deadline_in(first) == deadline_in(second)
+        first.stop(signal.SIGINT)
+        assert outcome_of(tmp_path, second.link()) is None
+        second.stop(signal.SIGINT)
+        assert outcome_of(tmp_path, second.link()) is not None

@@ -62,6 +62,37 @@ def has_process_ended(name: str | None) -> bool:
         return False
 
 
+def join_request(request_id: str) -> None:
+    """Tells other processes on this machine that this one needs a request. Runs with the same name share theirs."""
+    if os.name == "posix":
+        with suppress(OSError, RuntimeError):
+            _lock_request(request_id, fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+
+def leave_request(request_id: str) -> bool:
+    """Undoes `join_request`, and returns whether another process still needs the request."""
+    try:
+        if os.name == "posix":
+            # Unlocks first, so that one of two processes that leave at once is the last.
+            for operation in (fcntl.LOCK_UN, fcntl.LOCK_EX | fcntl.LOCK_NB, fcntl.LOCK_UN):
+                _lock_request(request_id, operation)
+    except (OSError, RuntimeError) as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+def _lock_request(request_id: str, operation: int) -> None:
+    # Each request has one byte of an empty file, so thousands of them need only one file descriptor.
+    fcntl.lockf(_requests_file(), operation, 1, int(request_id[-11:], 36))
+
+
+@cache
+def _requests_file() -> int:
+    folder = Path.home() / ".flyte"
+    folder.mkdir(exist_ok=True)
+    return os.open(folder / "hitl-requests.lock", os.O_CREAT | os.O_RDWR, 0o600)
+
+
 def _path(name: str) -> Path:
     # Several machines may share a home folder, but not the locks in it.
     file_name = hashlib.sha256(f"{platform.node()} {name}".encode()).hexdigest()[:32]

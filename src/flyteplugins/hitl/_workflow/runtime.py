@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._concurrency import Once, run_to_end
 from .._events.links import FormLink
-from .._events.process_lock import delete_process_lock
+from .._events.process_lock import delete_process_lock, join_request, leave_request
 from .._events.service import Service
 from .._events.waiter import CheckAnswer, Retries, Waiter
 from .._flyte import context
@@ -65,6 +65,7 @@ class OwnRequests:
         finalizer = weakref.finalize(holder, self._release, request.request_id)
         finalizer.atexit = False  # `close_all` handles the end of the process.
         with self._lock:
+            join_request(request.request_id)
             self._open[request.request_id] = request
             self._holders[request.request_id].append(finalizer)
             self._cancelled.discard(request.request_id)
@@ -83,7 +84,8 @@ class OwnRequests:
 
     def closed(self, response: Response) -> None:
         with self._lock:
-            self._open.pop(response.request_id, None)
+            if self._open.pop(response.request_id, None):
+                leave_request(response.request_id)
             self._cancelled.discard(response.request_id)
 
     def are_closed(self) -> bool:
@@ -119,6 +121,8 @@ class OwnRequests:
             run_to_end(self._close(request))
 
     async def _close(self, request: Request) -> None:
+        if leave_request(request.request_id):
+            return  # Another run with the same name is waiting for it.
         # If the store is unavailable, the request ends at its deadline, or the next attempt finds it.
         with contextlib.suppress(HitlError):
             check = None if request.process else await self._service.latest_check(request)
