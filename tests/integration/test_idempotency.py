@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
@@ -156,3 +157,10 @@ def test_a_running_app_notices_that_the_store_was_emptied(app: LocalApp) -> None
 
     with local_app(app.store) as new:
         assert store_id(new) == store_id(app) != before
+
+
+@pytest.mark.asyncio
+async def test_only_one_of_the_questions_asked_at_once_with_a_key_stays_open() -> None:
+    events = await asyncio.gather(*(hitl.new_event.aio("q", int, prompt=each, idempotency_key="k") for each in "ABC"))
+
+    assert sorted([await event.status.aio() for event in events]) == ["pending", "replaced", "replaced"]

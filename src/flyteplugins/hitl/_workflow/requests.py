@@ -10,6 +10,7 @@ import inspect
 import json
 import math
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
@@ -19,7 +20,7 @@ from pydantic import BaseModel, JsonValue
 from pydantic_core import PydanticSerializationError, to_json, to_jsonable_python
 
 from .._ask import Event, Labels
-from .._concurrency import background, check_obstore, in_daemon_thread
+from .._concurrency import Slots, background, check_obstore, in_daemon_thread
 from .._content import store_attachments
 from .._events.answers import Validate, errors_of
 from .._events.history import RequestHistory
@@ -64,6 +65,9 @@ from .runtime import Runtime, current_runtime
 
 T = TypeVar("T")
 R = TypeVar("R")
+
+_asking = Slots(64)
+"""Questions with the same key take turns, so that each finds the one that it replaces."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -283,7 +287,8 @@ async def create_event(
         )
         return request, response, await runtime.service.links()
 
-    request, response, links = await retry(create)
+    async with nullcontext() if key is None else _asking.taken((origin, key)):
+        request, response, links = await retry(create)
     link = FormLink(
         request=request,
         endpoint=endpoint,
