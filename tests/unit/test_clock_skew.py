@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import re
 from datetime import datetime, timedelta
 
@@ -10,7 +12,7 @@ import pytest
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
 from flyteplugins.hitl.cli import doctor
-from flyteplugins.hitl.errors import RequestClosed
+from flyteplugins.hitl.errors import RequestClosed, StoreUnavailable
 from tests.support.questions import answer_request, create_request, question
 
 pytestmark = pytest.mark.asyncio
@@ -75,3 +77,21 @@ async def test_the_doctor_measures_a_wrong_clock(seconds: float, expected: str, 
 
     assert finding.state == "warning"
     assert re.search(expected, finding.detail)
+
+
+async def test_a_wrong_clock_is_not_trusted_after_a_failed_measurement(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object) -> None:
+        raise OSError(errno.EIO, "Input/output error")
+
+    request = await create_request(machine(local_store, 0), question(int), timeout_seconds=120)
+    app, task = machine(local_store, minutes=5), machine(local_store, minutes=-5)
+    with monkeypatch.context() as failing:
+        failing.setattr(os, "replace", fail)
+        await task.links()
+        with pytest.raises(StoreUnavailable):
+            await app.settle(request)
+
+    assert await app.settle(request) is None
+    assert await app.settle(await create_request(task, question(str), timeout_seconds=120)) is None

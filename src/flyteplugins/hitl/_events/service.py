@@ -69,10 +69,10 @@ class Service:
         self.markers = Markers(store)
         self._links: Once[Links] = Once()
 
-    async def now(self) -> datetime:
-        """The current time. Reads the store's clock again if that was long ago."""
+    async def now(self, *, is_required: bool = False) -> datetime:
+        """The current time. Reads the store's clock again if that was long ago. See `StoreClock.sync`."""
         if isinstance(self.clock, StoreClock):
-            await self.clock.sync()
+            await self.clock.sync(is_required=is_required)
         return self.clock.now()
 
     async def links(self) -> Links:
@@ -133,7 +133,7 @@ class Service:
                 generation=generation,
             )
             request_id = links.request_id(origin_id, identity)
-            now = self.clock.now()
+            now = await self.now()
             request = Request(
                 nonce=new_nonce(),
                 request_id=request_id,
@@ -329,7 +329,8 @@ class Service:
             checked = await self.pending_answers(request).latest_checked()
             if checked is not None and checked.state == "accepted":
                 return await self._decide(request, await self.pending_answers(request).answer(checked))
-        is_expired = request.is_past_deadline(self.clock.now()) and request.is_past_deadline(await self.now())
+        seems_expired = request.is_past_deadline(self.clock.now())
+        is_expired = seems_expired and request.is_past_deadline(await self.now(is_required=True))
         if is_expired and (not request.question.is_validated or await self.pending_answers(request).close()):
             return await self.expire(request)
         if has_process_ended(request.process):

@@ -232,29 +232,37 @@ class StoreClock:
         self._difference = timedelta()
         self._measured = -_SYNC_SECONDS
         self._lead = self._lead_now()
+        self._is_known = False
 
     def now(self) -> datetime:
         return self._machine.now() + self._difference
 
-    async def sync(self) -> None:
+    async def sync(self, *, is_required: bool = False) -> None:
         """Measures the difference to the store's clock, unless that was done in the last five minutes.
 
         Setting the machine's clock changes the difference, so it is then measured again right away. If the store can't
         be reached, the last known difference stays.
+
+        Args:
+            is_required: Whether an outage raises `StoreUnavailable` if no difference is known yet.
         """
         lead = self._lead_now()
         if abs(lead - self._lead) > _STEP_SECONDS:
             # Right away, for others who need the time while this measures.
             self._difference -= timedelta(seconds=lead - self._lead)
             self._lead, self._measured = lead, -_SYNC_SECONDS
-        if time.monotonic() - self._measured < _SYNC_SECONDS:
+        must_measure = is_required and not self._is_known
+        if time.monotonic() - self._measured < _SYNC_SECONDS and not must_measure:
             return
         # Before the first `await`, so that calls at the same time don't all measure.
         self._measured, before = time.monotonic(), self._measured
         try:
-            self._difference = await asyncio.wait_for(self._measure(), _MEASURE_SECONDS)
+            self._difference = await asyncio.wait_for(self._measure(), None if must_measure else _MEASURE_SECONDS)
+            self._is_known = True
         except (StoreUnavailable, asyncio.TimeoutError) as error:
             self._measured = before
+            if must_measure and isinstance(error, StoreUnavailable) and error.retry_for_seconds == math.inf:
+                raise
             logger.debug("Could not read the store's clock: %s", error)
 
     def _lead_now(self) -> float:
