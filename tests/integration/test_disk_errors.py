@@ -159,3 +159,14 @@ async def test_a_process_can_exit_although_the_disk_hangs(store: Path) -> None:
     )
 
     assert ended.stdout.strip() == "unavailable"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="uses /dev/full")
+async def test_a_long_answer_can_be_sent_again_if_the_temporary_folder_is_full(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    event = await hitl.new_event.aio("long", data_type=str)
+    monkeypatch.setattr("tempfile.TemporaryFile", lambda **_: Path("/dev/full").open("w+b"))  # noqa: SIM115
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": "x" * 90_000}
+    async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
+        assert (await client.post(event.api_url, json=body)).status_code == 503

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import logging
 import re
 import traceback
@@ -161,6 +162,8 @@ def _log(scope: Scope, error: Exception) -> None:
 
 
 def _as_hitl_error(error: Exception) -> tuple[HitlError, Mapping[str, str]]:
+    if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+        error = StoreUnavailable("The app's disk for temporary files is full.")
     if isinstance(error, RequestValidationError):
         fields = (FieldError(field=str(each["loc"][-1]), reason=f"{each['msg']}.") for each in error.errors())
         return InvalidAnswer(*fields), {}
