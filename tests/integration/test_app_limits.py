@@ -15,6 +15,7 @@ from typing import Annotated, Any, Literal
 from urllib.parse import urlencode, urlsplit
 
 import httpx
+import pandas as pd
 import pytest
 from flyte.io import File
 from pydantic import BaseModel, ConfigDict, Field, create_model
@@ -22,7 +23,7 @@ from pydantic import BaseModel, ConfigDict, Field, create_model
 from flyteplugins.hitl._events.links import FormLink
 from tests.support.pages import Page, parse_problem
 from tests.support.proxies import Fault, matching
-from tests.support.questions import create_review, question
+from tests.support.questions import create_review, question, table_question
 from tests.support.sites import ALWAYS, FaultySite, Site, running_site
 from tests.support.stores import RunningStore, use_env
 
@@ -151,10 +152,50 @@ def test_one_upload_cannot_make_a_huge_answer(site: Site) -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_long_field_name_of_an_upload_uses_little_memory(site: Site) -> None:
-    link, before = site.ask(), memory_of(site)
+    link, before = site.ask(), reset_peak_memory(site)
     query = {"token": link.token, "field": "x." * 25_000}
     parse_problem(site.client.post(f"/upload/{link.request.request_id}", params=query), 422)
     assert memory_of(site) - before < 50 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_percent_encoding_uses_little_memory(site: Site) -> None:
+    link, before = site.ask(question(list[str], max_characters=MB)), reset_peak_memory(site)
+    assert send_rows(site, link, 1, "文 %" * 320_000).status_code == 303
+    assert memory_of(site) - before < 100 * MB
+    assert (outcome := site.outcome(link)) is not None
+    assert outcome.value == ["文 %" * 320_000]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_invalid_changes_do_not_keep_the_table_in_memory(site: Site) -> None:
+    frame = pd.DataFrame({f"column {number}": ["yes"] * 100_000 for number in range(10)})
+    link, before = site.ask(table_question(site.service.store, frame).question), reset_peak_memory(site)
+    for _ in range(10):
+        parse_problem(site.send_json(link, {"edited": [[]] * 100}), 422)
+    assert memory_of(site) - before < 60 * MB
+
+
+def test_uploads_to_one_question_cannot_take_all_connections(broken: FaultySite) -> None:
+    link = broken.site.ask(question(File))
+    broken.proxy.fail(matching("PUT", "/uploads/"), Fault.delay(60), ALWAYS)
+    address = f"/upload/{link.request.request_id}?token={link.token}"
+    with ThreadPoolExecutor(66) as threads:
+        # Only the first has to be long: it keeps its turn until the store has its first part.
+        threads.submit(broken.site.client.post, address, content=bytes(9 * MB))
+        while not any(method == "PUT" and "/uploads/" in path for method, path in broken.proxy.requests):
+            broken.site.client.get("/health")
+        calls = [threads.submit(broken.site.client.post, address, content=b"x") for _ in range(64)]
+        assert next(as_completed(calls)).result().status_code == 429
+        broken.proxy.clear()
+
+
+def test_pages_do_not_repeat_megabytes_of_escaped_text(site: Site) -> None:
+    link, text = site.ask(question(str, max_characters=MB)), "<" * MB
+    replies = [site.send_form(link, f"{text}!"), site.send_form(link, "", comment=text)]
+    site.answer(link, text)
+    replies.append(site.client.get(link.form_url))
+    assert [len(reply.content) < 2 * MB for reply in replies] == [True] * 3
 
 
 @pytest.mark.parametrize("route", ["form", "status", "submit"])
@@ -258,3 +299,9 @@ def memory_of(site: Site) -> int:
     """The peak memory of the app, in bytes."""
     [peak] = re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{site.pid}/status").read_text())
     return int(peak) * 1024
+
+
+def reset_peak_memory(site: Site) -> int:
+    """Forgets the peaks of earlier tests, and returns the app's current memory in bytes."""
+    Path(f"/proc/{site.pid}/clear_refs").write_text("5")
+    return memory_of(site)

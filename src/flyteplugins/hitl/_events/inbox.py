@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("flyteplugins.hitl")
 
 _READS_AT_ONCE = 32
-_ANSWERS_AT_ONCE = 8
+_ANSWERS_AT_ONCE = 4
 
 _WRITE_SECONDS = 2.0
 """How long to wait until a marker is written. Questions also work without it."""

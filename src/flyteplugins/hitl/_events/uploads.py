@@ -40,7 +40,7 @@ UNKNOWN_TYPE = "application/octet-stream"
 _MAX_RAW_NAME_CHARACTERS = 1_000
 _IN_MEMORY_BYTES = 64 * 1024
 
-_sending = Slots(4)
+_sending = Slots(4, per_owner=64)
 """Limits the parts of uploads in memory. Each takes up to 25 MB until the store has it."""
 
 
@@ -345,15 +345,18 @@ def _list_changes(table: FrameTable, value: JsonValue) -> tuple[Change, ...]:
 
 async def checked_changes(store: Store, stored: StoredFile, value: JsonValue) -> JsonValue:
     """Checks an answer against the table that it changes."""
-    async with _reading.taken():
-        table = await _read_table(store, stored)
+
+    def check(table: FrameTable) -> JsonValue | InvalidAnswer:
         try:
-            changes = await in_thread(read_changes, table, value)
+            return read_changes(table, value).to_json()
         except InvalidValue as error:
-            raise invalid_answer(error.problems) from None
-        finally:
-            del table  # An exception's traceback would keep it in memory.
-    return changes.to_json()
+            return invalid_answer(error.problems)  # If it were raised here, its traceback would keep the table.
+
+    async with _reading.taken():
+        checked = await in_thread(check, await _read_table(store, stored))
+    if isinstance(checked, InvalidAnswer):
+        raise InvalidAnswer(*checked.errors)
+    return checked
 
 
 async def _read_table(store: Store, stored: StoredFile) -> FrameTable:

@@ -23,8 +23,10 @@ class PageBudget:
 
     def spend(self, shown: FormField) -> FormField:
         self._fields_left -= 1 + len(shown.choices) / 10 + (len(shown.name) + len(shown.path)) / 100
+        # Each of these takes up to 100 bytes of memory while it is escaped for a page.
+        self._fields_left -= sum(map((shown.text + shown.exact).count, "\"'<>&")) / 50
         if self._fields_left < 0:
-            raise BodyTooLarge("The answer has too many fields to show in a form. Remove some rows.")
+            raise BodyTooLarge("The answer is too large to show in a form. Send a shorter one.")
         return shown
 
 

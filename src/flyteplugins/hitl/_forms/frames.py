@@ -17,6 +17,7 @@ from typing import Any, Literal, cast
 from zoneinfo import ZoneInfo
 
 from pydantic import JsonValue
+from pydantic_core import from_json
 from typing_extensions import Self
 
 from .._storage.records import Frozen
@@ -279,7 +280,7 @@ class FrameTable:
     def from_bytes(cls, content: bytes, path: str) -> FrameTable:
         """Decodes a stored table, or raises `DamagedRecord`, which names `path`."""
         try:
-            fields = json.loads(content)
+            fields = from_json(content)  # Unlike `json.loads`, it keeps repeated texts in memory only once.
             if fields.pop("format") != 1:
                 raise ValueError("written by a later version")
             return cls(**{**fields, "columns": tuple(map(Column.model_validate, fields["columns"]))})

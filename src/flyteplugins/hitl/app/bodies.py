@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from tempfile import SpooledTemporaryFile
 from typing import IO, Annotated, Any, TypeVar
-from urllib.parse import parse_qsl, quote, urlencode
+from urllib.parse import quote, unquote_to_bytes, urlencode
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.json_schema import SkipJsonSchema
@@ -74,6 +75,8 @@ class Access(BaseModel):
 
 class SentAnswer(Access):
     """What programs and forms send with an answer."""
+
+    model_config = ConfigDict(str_max_length=100_000)  # Error pages repeat these fields.
 
     data_type: str | None = Field(
         default=None, description="The type that you expect. The app rejects the answer if the question has another."
@@ -353,14 +356,20 @@ def _form_body(kind: type[FormT], pairs: Iterable[Pair]) -> FormT:
 
 
 def _urlencoded(content: IO[bytes]) -> list[Pair]:
+    """Works like `parse_qsl`, which takes up to 200 bytes of memory for each `%`."""
+
+    def decoded(text: bytes) -> str:
+        pieces = re.findall(rb"(?s).{1,10000}[^%]*", text.replace(b"+", b" "))
+        return b"".join(map(unquote_to_bytes, pieces)).decode()
+
+    body = content.read()
     try:
-        return parse_qsl(
-            content.read().decode(),
-            keep_blank_values=True,
-            strict_parsing=True,
-            errors="strict",
-            max_num_fields=_MAX_FIELDS,
-        )
+        if body.count(b"&") >= _MAX_FIELDS:
+            raise ValueError("Max number of fields exceeded")
+        fields = [field.partition(b"=") for field in body.split(b"&") if body]
+        if not all(equals for _, equals, _ in fields):
+            raise ValueError("A field has no `=`")
+        return [(decoded(name), decoded(text)) for name, _, text in fields]
     except ValueError as error:
         raise _unreadable(error) from None
 

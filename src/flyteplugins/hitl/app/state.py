@@ -48,7 +48,7 @@ class AppState:
     ended_runs: EndedRuns | None = None
     unconfirmed: set[str] = field(default_factory=set)
     answers: Slots = field(default_factory=lambda: Slots(4, MAX_WAITING))
-    reads: Slots = field(default_factory=lambda: Slots(6, MAX_WAITING))
+    reads: Slots = field(default_factory=lambda: Slots(4, MAX_WAITING))
     large_bodies: Slots = field(default_factory=lambda: Slots(1))
     pages: Slots = field(default_factory=lambda: Slots(2, MAX_WAITING))
 

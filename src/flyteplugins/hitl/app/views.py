@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import secrets
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from html import escape
 from http import HTTPStatus
 from typing import Any
@@ -26,6 +27,7 @@ from .._forms.files import UPLOAD_ID
 from .._forms.form import Form
 from .._forms.values import FormEntries
 from .._storage.records import Delivery, Request, Response, Uploaded
+from .._text import clipped
 from .._types import Change
 from ..errors import FieldError, StoreError
 from .bodies import Access, FormBody
@@ -35,6 +37,7 @@ from .rendering import base_of, markup
 from .state import state_of
 
 _MAX_VALUES = 1_000  # Of an answer, on a page.
+_MAX_CHARACTERS = 500_000  # Of an answer, on a page.
 _MAX_NAMED_UPLOADS = 200  # Each name is a read from the store. More files are shown without their names.
 _DELIVERIES_SECONDS = 1.0  # If the store is slower, a page doesn't show the notifications.
 
@@ -166,7 +169,7 @@ async def outcome_page(
             "files": _files_in(form, value),
             "successor": successor,
             "error": error,
-            "sent": sent,
+            "sent": sent and clipped(sent, _MAX_CHARACTERS),
             "decisions": decisions,
         }
 
@@ -250,9 +253,16 @@ async def access_to(connection: HTTPConnection, request_id: str) -> PageAccess:
 
 def _in_words(form: Form, value: JsonValue) -> FormattedValue:
     """Makes an answer readable, up to `_MAX_VALUES` values."""
-    budget = iter(range(_MAX_VALUES))
+    budget, characters_left = iter(range(_MAX_VALUES)), _MAX_CHARACTERS
+
+    def shortened(words: FormattedValue) -> FormattedValue:
+        nonlocal characters_left
+        text = clipped(words.text, max(characters_left, 100))
+        characters_left -= len(text)
+        return replace(words, label=clipped(words.label), text=text, parts=tuple(map(shortened, words.parts)))
+
     # The words for reviews and tables are short, however many values they have.
-    words = form.words(value if form.kind in ("review", "frame") else _beginning(value, budget))
+    words = shortened(form.words(value if form.kind in ("review", "frame") else _beginning(value, budget)))
     if next(budget, None) is not None:
         return words
     note = FormattedValue(text=f"… Only the first {_MAX_VALUES:,} values are shown.")
