@@ -5,24 +5,31 @@ It imitates behavior that real backends have:
 - `get` returns cached and slightly outdated states. `watch` returns the current state, and then each change.
 - An update that changes nothing doesn't restart a stopped app.
 - Creating an existing app fails, and so does one of two concurrent updates.
+- A condition takes one signal, of its own type. `watch_for_updates` lists conditions without their values, and leaves
+  out those that were aborted.
 """
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Any
 
 import flyte
 import uvicorn
 from connectrpc.code import Code
 from connectrpc.errors import ConnectError
+from flyteidl2.actions import actions_service_pb2
+from flyteidl2.actions.actions_service_connect import ActionsServiceASGIApplication
 from flyteidl2.app import app_definition_pb2, app_payload_pb2
 from flyteidl2.app.app_service_connect import AppServiceASGIApplication
 from flyteidl2.common import phase_pb2
+from flyteidl2.core import types_pb2
 from flyteidl2.workflow import run_service_pb2
 from flyteidl2.workflow.run_service_connect import RunServiceASGIApplication
 
@@ -53,6 +60,7 @@ class AppService:
         message: The message in the status of each app.
         becomes: Returns the state of an app, given the number of ticks since it was deployed.
         ended_runs: The names of the runs that have ended.
+        runs: The service for runs, which has the conditions.
         cache_seconds: How long `get` returns the same reply. A change clears the cache.
         history_seconds: How long after a change `get` returns the new state.
         update_seconds: The duration of an update.
@@ -69,6 +77,7 @@ class AppService:
         self.message = ""
         self.becomes: Callable[[int], int] = lambda ticks: ACTIVE if ticks > 1 else DEPLOYING
         self.ended_runs: set[str] = set()
+        self.runs = RunService(self.ended_runs)
         self.cache_seconds = 30.0
         self.history_seconds = 0.0
         self.update_seconds = 0.0
@@ -197,11 +206,95 @@ class AppService:
         return told
 
 
+@dataclass
+class Condition:
+    spec: Any
+    phase: str = "PAUSED"
+    value: object = None
+    reason: str = ""
+
+    @property
+    def type(self) -> str:
+        return str(types_pb2.SimpleType.Name(self.spec.type.simple))
+
+    def signal(self, value: object) -> None:
+        if self.phase != "PAUSED":
+            raise ConnectError(Code.NOT_FOUND if self.phase == "ABORTED" else Code.FAILED_PRECONDITION, "it's closed")
+        if type(value) is not _PRIMITIVES[self.type][0]:
+            raise ConnectError(Code.INVALID_ARGUMENT, "the value has the wrong type")
+        self.value, self.phase = value, "SUCCEEDED"
+
+
+_PRIMITIVES = {
+    "BOOLEAN": (bool, "boolean"),
+    "INTEGER": (int, "integer"),
+    "FLOAT": (float, "float_value"),
+    "STRING": (str, "string_value"),
+}
+
+
 class RunService:
-    """The service for runs."""
+    """The services for runs and their actions.
+
+    Attributes:
+        conditions: The conditions, by the names of their actions.
+        error: If set, every call about conditions fails with it.
+        failed_calls: How many calls have failed with this error.
+    """
 
     def __init__(self, ended_runs: set[str]) -> None:
         self.ended_runs = ended_runs
+        self.conditions: dict[str, Condition] = {}
+        self.error: Code | None = None
+        self.failed_calls = 0
+
+    async def enqueue(self, request: Any, ctx: object) -> Any:
+        self._check()
+        name, spec = request.action.action_id.name, request.action.condition
+        if len(name) > 30 or len(spec.prompt) > 4096:
+            raise ConnectError(Code.INVALID_ARGUMENT, "too long")
+        self.conditions.setdefault(name, Condition(spec))
+        return actions_service_pb2.EnqueueResponse()
+
+    async def watch_for_updates(self, request: Any, ctx: object) -> AsyncIterator[Any]:
+        sent = {name: each.phase for name, each in self.conditions.items() if each.phase == "ABORTED"}
+        for tick in itertools.count():
+            self._check()
+            for name, condition in tuple(self.conditions.items()):
+                if sent.get(name) != condition.phase:
+                    sent[name] = condition.phase
+                    update = {"action_id": {"name": name}, "phase": f"ACTION_PHASE_{sent[name]}"}
+                    yield actions_service_pb2.WatchForUpdatesResponse(action_update=update)
+            if tick == 0:
+                yield actions_service_pb2.WatchForUpdatesResponse(control_message={"sentinel": True})
+            await asyncio.sleep(_TICK)
+
+    async def get_action_details(self, request: Any, ctx: object) -> Any:
+        condition = self._find(request)
+        status = {"phase": f"ACTION_PHASE_{condition.phase}"}
+        output = {"scalar": {"primitive": {_PRIMITIVES[condition.type][1]: condition.value}}}
+        return run_service_pb2.GetActionDetailsResponse(details={"status": status, "signal_info": {"output": output}})
+
+    async def signal_event(self, request: Any, ctx: object) -> Any:
+        [(_, value)] = request.payload.ListFields()
+        self._find(request).signal(value)
+        return run_service_pb2.SignalEventResponse()
+
+    async def abort_action(self, request: Any, ctx: object) -> Any:
+        condition = self._find(request)
+        condition.reason, condition.phase = request.reason, "ABORTED"
+        return run_service_pb2.AbortActionResponse()
+
+    def _find(self, request: Any) -> Condition:
+        self._check()
+        if request.action_id.name not in self.conditions:
+            raise ConnectError(Code.NOT_FOUND, "there is no such action")
+        return self.conditions[request.action_id.name]
+
+    def _check(self) -> None:
+        if self.error is not None:
+            self.failed_calls += 1
+            raise ConnectError(self.error, "the test wants this")
 
     async def get_run_details(self, request: Any, ctx: object) -> Any:
         has_ended = request.run_id.name in self.ended_runs
@@ -216,12 +309,15 @@ class RunService:
 
 
 def _services(service: AppService) -> ASGIApplication:
-    """Serves both services at one URL."""
+    """Serves all services at one URL."""
+    packages = {
+        "workflow": RunServiceASGIApplication(service.runs),
+        "actions": ActionsServiceASGIApplication(service.runs),
+    }
     apps = AppServiceASGIApplication(service)
-    runs = RunServiceASGIApplication(RunService(service.ended_runs))
 
     async def called(scope: Any, receive: Any, send: Any) -> None:
-        await (runs if scope["path"].startswith("/flyteidl2.workflow.") else apps)(scope, receive, send)
+        await packages.get(scope["path"].removeprefix("/flyteidl2.").partition(".")[0], apps)(scope, receive, send)
 
     return called
 
@@ -263,6 +359,7 @@ def flyte_backend() -> Iterator[AppService]:
         from flyte import _initialize
 
         _initialize._init_config = None
+        service.runs.error = Code.UNAVAILABLE
         service.__init__()  # type: ignore[misc]  # Ends the watches.
         server.should_exit = True
         thread.join(5)

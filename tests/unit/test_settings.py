@@ -46,6 +46,7 @@ def test_every_setting_has_a_variable() -> None:
         "fsync": False,
         "public_address": "https://hitl.example.org",
         "check_endpoint": False,
+        "conditions": False,
         "image": "example.org/hitl:1",
         "cpu": "500m",
         "memory": "1Gi",

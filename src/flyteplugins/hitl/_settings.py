@@ -55,6 +55,7 @@ class Settings:
     fsync: bool = True
     public_address: str | None = None
     check_endpoint: bool = True
+    conditions: bool = True
     image: str | None = None
     cpu: str = "1"
     memory: str = "512Mi"
@@ -221,6 +222,7 @@ _PARSERS: Mapping[str, Parser] = {
     "fsync": _switch,
     "public_address": parse_address,
     "check_endpoint": _switch,
+    "conditions": _switch,
     "image": _matching(r"\S+", "the URI of an image", "registry.example.org/flyte-hitl:3.0.0"),
     "cpu": _matching(r"(?=.*[1-9])(\d{1,6}(\.\d{1,3})?|\d{1,9}m)", "a Kubernetes quantity", "`1` or `500m`"),
     "memory": _matching(

@@ -152,6 +152,7 @@ class Channel(str, Enum):
     JSON = "json"
     CLI = "cli"
     TERMINAL = "terminal"
+    CONDITION = "condition"
     TIMER = "timer"
     WORKFLOW = "workflow"
     RUN_ENDED = "run_ended"
@@ -167,6 +168,7 @@ _WORDS = {
     Channel.JSON: "through the JSON call",
     Channel.CLI: "on the command line",
     Channel.TERMINAL: "where the script runs",
+    Channel.CONDITION: "through a condition",
     Channel.TIMER: "by the deadline",
     Channel.WORKFLOW: "by the workflow",
     Channel.RUN_ENDED: "because its run ended",

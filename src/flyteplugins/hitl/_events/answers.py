@@ -130,7 +130,7 @@ class Submission:
     """
 
     value: object
-    channel: Literal[Channel.FORM, Channel.JSON, Channel.CLI, Channel.TERMINAL]
+    channel: Literal[Channel.FORM, Channel.JSON, Channel.CLI, Channel.TERMINAL, Channel.CONDITION]
     data_type: str | None = None
     comment: str = ""
     responder: str | None = None

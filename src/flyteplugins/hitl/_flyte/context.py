@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import flyte
 import flyte.report
 import flyte.storage
-from flyte.models import TaskContext
+from flyte.models import ActionID, TaskContext
 
 from .._events.history import RequestHistory
 from .._settings import ENDPOINT_PATTERN, OF_TASKS, Settings, kind_of_pod, variable_of
@@ -76,6 +76,11 @@ def is_remote() -> bool:
     """Whether this is a task on a cluster."""
     context = _task_context()
     return context is not None and context.mode == "remote"
+
+
+def parent_of_conditions() -> ActionID | None:
+    """The running task, if its backend offers conditions. A trace is an action too, but it can't have children."""
+    return flyte.ctx().task_action if is_remote() and os.environ.get("_U_USE_ACTIONS") == "1" else None
 
 
 def is_in_pod() -> bool:

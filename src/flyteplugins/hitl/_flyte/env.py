@@ -197,6 +197,7 @@ def configure(
     fsync: bool | None = None,
     public_address: str | None = None,
     check_endpoint: bool | None = None,
+    conditions: bool | None = None,
     image: str | None = None,
     cpu: str | float | None = None,
     memory: str | None = None,
@@ -226,6 +227,7 @@ def configure(
             failure may lose accepted answers.
         public_address: The app's address for links, if people reach it at another one than the workflow.
         check_endpoint: Whether to check that an app answers at `endpoint` before the first question.
+        conditions: Whether questions on a cluster also appear as conditions in Flyte, where people can answer them.
         image: The URI of the app's image on a cluster. By default, Flyte builds one.
         cpu: The app's CPU request, such as `1` or `"500m"`.
         memory: The app's memory request, such as `"512Mi"`.

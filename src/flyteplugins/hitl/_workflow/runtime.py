@@ -14,9 +14,11 @@ import weakref
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
+from concurrent import futures
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .._concurrency import Once, run_to_end
+from .._concurrency import Once, background, has_flyte_loop, run_to_end
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
 from .._events.service import Service
@@ -36,9 +38,12 @@ from .notifications import Notifier
 from .terminal import ending_in_words, question_for_log, terminal
 
 if TYPE_CHECKING:
+    from flyte.models import ActionID
+
     from .._flyte.endpoint import EndpointCheck
     from .._flyte.serving import ServedApp
     from ..app.embedded import EmbeddedApp
+    from .conditions import Conditions
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -186,6 +191,7 @@ class ProcessRuntime(Runtime):
         self._endpoints: defaultdict[str, Once[str]] = defaultdict(Once)
         self._checked = Once[None]()
         self._served_app: ServedApp | None = None
+        self._conditions: dict[ActionID, Conditions | None] = {}
         self._ended_runs = EndedRuns(self.service)
         self._process = os.getpid()
         self._inboxes: set[str] = set()
@@ -218,6 +224,7 @@ class ProcessRuntime(Runtime):
             else:
                 text = f"“{clean_line(request.question.name)}” already has an outcome. Using that one."
             await print_message(text)
+            self._show_as_condition(link)
         elif response is not None:
             await print_message(ending_in_words(request, response, self.service.clock.now(), is_earlier=True))
         else:
@@ -229,6 +236,22 @@ class ProcessRuntime(Runtime):
             await self._announce_inbox(link)
         if self._app is not None:
             self._app.start()  # Not earlier, as loading it would delay the link.
+
+    def _show_as_condition(self, link: FormLink) -> None:
+        task = context.parent_of_conditions()
+        if task is None or not self._settings.conditions or not has_flyte_loop():
+            return
+        with self._lock:
+            if task not in self._conditions:
+                try:
+                    from .conditions import Conditions
+
+                    self._conditions[task] = Conditions(task, self.service, self.waiter)
+                except Exception as error:  # Another version of the SDK may have a different client.
+                    self._conditions[task] = None
+                    logger.warning("Can't show questions in Flyte's UI. Their forms aren't affected. %s", error)
+        if conditions := self._conditions[task]:
+            background.submit(partial(conditions.show, link))
 
     async def _announce_inbox(self, link: FormLink) -> None:
         """Prints the link to the run's inbox with its first question, and opens it if there is a screen."""
@@ -346,6 +369,8 @@ class ProcessRuntime(Runtime):
         if os.getpid() != self._process:
             return  # A fork inherits the exit handler, but not the app and the events.
         self.waiter.stop()
+        closing = [background.submit(each.close_all) for each in tuple(self._conditions.values()) if each]
+        futures.wait(closing, _CLOSING_SECONDS)
         run_to_end(self.open_requests.close_all())
         if self._app is not None:
             self._app.stop()

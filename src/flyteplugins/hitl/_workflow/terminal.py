@@ -195,6 +195,16 @@ def terminal_reply(request: Request) -> TerminalReply | None:
     return TerminalReply(request, form, field)
 
 
+def parse_text(request: Request, text: str) -> object:
+    """Reads text as the form does: as the value of its only field, or as JSON. An approval may have a reason."""
+    form = Form(request.question.answer_schema)
+    if form.has_reason and not text.lstrip().startswith("{"):
+        reply = terminal_reply(request)
+        return text if reply is None else reply.entries(text)
+    is_json = form.field(form.blank()).kind == "json"
+    return FormEntries([(ROOT, text)]) if is_json else text
+
+
 _POLL_SECONDS = 0.1
 _MAX_PROMPT_LINES = 12
 _MAX_PROMPT_COLUMNS = 98

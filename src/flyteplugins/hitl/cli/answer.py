@@ -22,7 +22,7 @@ from .._forms.values import ROOT, FormEntries, InvalidValue, label_from_name, pa
 from .._storage.records import Request, Response
 from .._text import clean_line
 from .._types import Channel
-from .._workflow.terminal import has_numbers, key_of, terminal_reply
+from .._workflow.terminal import has_numbers, key_of, parse_text
 from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed
 from .questions import (
     check_as_json,
@@ -103,7 +103,7 @@ async def answer(
             return await _prompt_and_send(session, request, submission, comment, wait=wait)
         if text is not None:
             is_typed = value is not None and not files
-            submission = replace(submission, value=_parse_text(request, text) if is_typed else _parse_json(text))
+            submission = replace(submission, value=parse_text(request, text) if is_typed else _parse_json(text))
         if files:
             submission = replace(submission, value=await _add_files(session, request, submission.value, files))
         return await _send(session, request, submission, wait=wait)
@@ -143,16 +143,6 @@ def _parse_json(text: str) -> object:
         return read_json(text)
     except ValueError as error:
         raise InvalidAnswer(FieldError(field=ROOT, reason=f"This is not valid JSON: {error}.")) from None
-
-
-def _parse_text(request: Request, text: str) -> object:
-    """Reads text as the form does: as the value of its only field, or as JSON. An approval may have a reason."""
-    form = Form(request.question.answer_schema)
-    if form.has_reason and not text.lstrip().startswith("{"):
-        reply = terminal_reply(request)
-        return text if reply is None else reply.entries(text)
-    is_json = form.field(form.blank()).kind == "json"
-    return FormEntries([(ROOT, text)]) if is_json else text
 
 
 async def _prompt_and_send(

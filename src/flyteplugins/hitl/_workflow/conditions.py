@@ -1,0 +1,282 @@
+"""Shows a task's questions as Flyte conditions, and passes answers on in both directions.
+
+A condition takes only one signal, so a question gets another one after each rejected answer. Their actions are named
+`{request ID}-{number}`, which is all that a restarted task needs to find them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import logging
+import math
+import re
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from functools import partial
+from typing import Any, TypeVar
+
+from flyte.models import ActionID
+
+from .._concurrency import in_thread
+from .._events.answers import Check, Submission, reasons_in_words
+from .._events.links import Credentials, FormLink
+from .._events.service import Service
+from .._events.waiter import LONGEST_INTERVAL, Waiter, backoff
+from .._flyte.conditions import MAX_PROMPT_CHARACTERS, ConditionClient, Phase, error_code, is_refusal
+from .._forms.choices import has_plain_labels
+from .._forms.form import Form
+from .._storage.records import Request, Response
+from .._text import clean, clean_line, clipped
+from .._types import Channel
+from ..errors import DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
+from .terminal import parse_text
+
+logger = logging.getLogger("flyteplugins.hitl")
+
+T = TypeVar("T")
+
+_ACTION = re.compile(r"[a-z2-7]{26}-\d+")
+
+_LIFETIME_SECONDS = 7 * 86_400
+"""The timeout of a condition if its question has no deadline. A task that is still waiting then creates another."""
+
+_LONGEST_PAUSE = 10.0
+
+
+class Conditions:
+    """The conditions of one task. Create it in the task, and use it on the background loop."""
+
+    def __init__(self, task: ActionID, service: Service, waiter: Waiter) -> None:
+        self._service = service
+        self._waiter = waiter
+        self._flyte = ConditionClient(task)
+        self._work: set[asyncio.Task[Any]] = set()
+        self._watching: asyncio.Task[None] | None = None
+        self._followers: dict[str, asyncio.Task[Phase | None]] = {}
+        self._endings: defaultdict[str, asyncio.Future[Phase]] = defaultdict(asyncio.Future)
+        self._creating = asyncio.Lock()
+        self._listed = asyncio.Event()
+        self._exiting = asyncio.Event()
+        self._has_warned = False
+
+    async def show(self, link: FormLink) -> None:
+        """Starts to show a question, and to close the conditions that earlier attempts have left open."""
+        self._start(self._ask(link))
+        if self._watching is None or self._watching.done():
+            self._listed.clear()
+            self._watching = asyncio.create_task(self._watch())
+
+    async def close_all(self) -> None:
+        """Closes all conditions, because the process is exiting. Otherwise, Flyte lists the finished run as paused."""
+        self._exiting.set()
+        await self._listed.wait()
+        async with self._creating:
+            await asyncio.gather(*self._followers.values())
+
+    # From Flyte to the store
+
+    async def _ask(self, link: FormLink) -> None:
+        request = link.request
+        reasons: Sequence[str] = ()
+        for number in range(1, 1000):  # The name of an action has at most 30 characters.
+            action = f"{request.request_id}-{number}"
+            async with self._creating:
+                phase = await self._retried(partial(self._find_or_create, action, link, reasons))
+            if phase == "open":
+                phase = await self._follower(action)
+                if phase == "aborted":
+                    return  # Someone wants it gone, or the whole run is ending.
+            if phase is None:
+                return
+            if phase == "signaled":
+                reasons = await self._retried(partial(self._submit, action, link))
+                if not reasons:
+                    return
+
+    async def _find_or_create(self, action: str, link: FormLink, reasons: Sequence[str]) -> Phase | None:
+        """Returns the phase of a condition, or `None` if the question doesn't need one anymore."""
+        request, now = link.request, self._service.clock.now()
+        if self._exiting.is_set() or request.is_past_deadline(now) or await self._service.response(request):
+            return None
+        if earlier := await self._flyte.get(action):
+            return earlier.phase
+        seconds = _LIFETIME_SECONDS if request.deadline is None else (request.deadline - now).total_seconds()
+        await self._flyte.create(
+            action,
+            name=f"{clean_line(request.question.name, 50)}-{action[20:].removesuffix('-1')}",
+            kind=_kind(Form(request.question.answer_schema)),
+            prompt=await in_thread(_prompt, link, reasons),
+            timeout_seconds=math.ceil(seconds) + 1,  # Flyte rounds the start down.
+        )
+        return "open"
+
+    async def _submit(self, action: str, link: FormLink) -> Sequence[str]:
+        """Submits a signaled value as an answer. Returns why it was rejected, or nothing if the question is closed."""
+        request, form = link.request, Form(link.request.question.answer_schema)
+        if form.takes_secrets:
+            return ["This question can only be answered in the form."]
+        pauses = (backoff(count, _LONGEST_PAUSE) / 4 for count in itertools.count(1))
+        while (signal := await self._flyte.get(action)) is None or signal.value is None:
+            if await self._service.response(request):
+                return ()
+            await asyncio.sleep(next(pauses))
+        submission = Submission(
+            value=parse_text(request, signal.value) if isinstance(signal.value, str) else signal.value,
+            channel=Channel.CONDITION,
+            responder="someone in Flyte",  # By default, Flyte believes any name that a client sends.
+            idempotency_key=action,
+        )
+        try:
+            result = await self._service.answer(request, Credentials(token=link.token), submission)
+            while isinstance(result, Check) and not await self._service.response(request):
+                if result.errors:
+                    return reasons_in_words(result.errors)
+                await asyncio.sleep(next(pauses))
+                result = await self._service.pending_answers(request).check(result.number) or result
+        except InvalidAnswer as error:
+            return reasons_in_words(error.errors)
+        except RequestClosed:
+            logger.warning("An answer to “%s” in Flyte came too late, so it doesn't count.", request.question.name)
+        return ()
+
+    async def _watch(self) -> None:
+        failures = 0
+
+        def on_listed() -> None:
+            nonlocal failures
+            failures = 0
+            self._listed.set()
+
+        while True:
+            try:
+                await self._flyte.watch(self._on_phase, on_listed)
+            except Exception as error:
+                if failures:  # Proxies end idle streams, so one failure is normal.
+                    self._warn(error)
+            failures += 1
+            await asyncio.sleep(backoff(failures, _LONGEST_PAUSE))
+            if not self._work:
+                self._listed.set()
+                return
+
+    def _on_phase(self, action: str, phase: Phase) -> None:
+        if not _ACTION.fullmatch(action):
+            return
+        if phase == "open":
+            self._follower(action)
+        elif not self._endings[action].done():
+            self._endings[action].set_result(phase)
+
+    # From the store to Flyte
+
+    def _follower(self, action: str) -> asyncio.Task[Phase | None]:
+        if action not in self._followers:
+            self._followers[action] = self._start(self._retried(partial(self._follow, action)))
+        return self._followers[action]
+
+    async def _follow(self, action: str) -> Phase | None:
+        """Returns how an open condition ended in Flyte. Closes it if its question or the process ends first."""
+        request, ending = await self._service.request(action.partition("-")[0]), self._endings[action]
+        # The task may do other work before it waits for the answer.
+        outcome = asyncio.create_task(self._waiter.outcome(request, LONGEST_INTERVAL))
+        exiting = asyncio.create_task(self._exiting.wait())
+        try:
+            await asyncio.wait((ending, outcome, exiting), return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            outcome.cancel()
+            exiting.cancel()
+        if ending.done():
+            return ending.result()
+        response = outcome.result() if outcome.done() else await self._service.response(request)
+        await self._close(action, request, response)
+        return None
+
+    async def _close(self, action: str, request: Request, response: Response | None) -> None:
+        form = Form(request.question.answer_schema)
+        if response is None:
+            await self._flyte.abort(action, "The task ended before anyone answered.")
+        elif response.status == "replaced":
+            await self._flyte.abort(action, "The task now asks a different question.")
+        elif response.status == "cancelled":
+            await self._flyte.abort(action, clean_line(f"The question was canceled. {response.comment}", 200))
+        elif response.status == "completed":  # At the deadline, Flyte's own timeout closes the condition.
+            kind, value = _kind(form), True if form.takes_secrets else response.value
+            if kind == "str":
+                value = clipped(clean(await in_thread(form.text, value)), 1000)
+            if isinstance(value, int) and not -(2**63) <= value < 2**63:
+                await self._flyte.abort(action, "The question was answered with a number that is too large for Flyte.")
+            else:
+                await self._flyte.signal(action, kind, value)
+
+    # Failures
+
+    def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T | None]:
+        async def guarded() -> T | None:
+            try:
+                return await work
+            except Exception as error:
+                self._warn(error)
+                return None
+
+        task = asyncio.create_task(guarded())
+        self._work.add(task)
+        task.add_done_callback(self._work.discard)
+        return task
+
+    async def _retried(self, call: Callable[[], Awaitable[T]]) -> T:
+        failures = 0
+        while True:
+            try:
+                return await call()
+            except Exception as error:
+                if is_refusal(error) or isinstance(error, (RequestNotFound, DamagedRecord)):
+                    raise
+                self._warn(error)
+            failures += 1
+            await asyncio.sleep(backoff(failures, _LONGEST_PAUSE))
+
+    def _warn(self, error: Exception) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            logger.warning("Can't sync questions with Flyte's UI (%s). Their forms aren't affected.", error_code(error))
+
+
+def _kind(form: Form) -> str:
+    """The type of a question's condition."""
+    if form.takes_secrets:
+        return "bool"  # A text field would invite people to type the secret, and Flyte would show it to everyone.
+    if form.kind == "bool" and not has_plain_labels(_labels(form)):
+        return "str"  # Flyte's buttons always say Yes and No.
+    return form.kind if form.kind in ("bool", "int", "float") else "str"
+
+
+def _labels(form: Form) -> list[str]:
+    return [choice.label for choice in form.field(form.blank()).choices]
+
+
+def _prompt(link: FormLink, reasons: Sequence[str]) -> str:
+    """The question in Markdown. The author's text comes last, so that an unclosed code block can't hide the link."""
+    question, form = link.request.question, Form(link.request.question.answer_schema)
+    if form.takes_secrets:
+        how = "to answer. The answer contains a secret, so the buttons here don't count."
+    elif form.takes_files or question.table is not None or question.review is not None:
+        how = "to answer."
+    elif _kind(form) == "bool":
+        how = "or answer here. Yes means “{}”, and No means “{}”.".format(*_labels(form))
+    else:
+        how = f"or answer here: {form.outline()}"
+    lines = [f"**The last answer wasn't accepted.** {_escaped(' '.join(reasons))}"] if reasons else []
+    lines.append(f"[Open the form]({link.form_url}) {_escaped(how)}")
+    if question.show:
+        lines.append("Look at the attachments in the form first.")
+    if question.initial is not None:
+        lines.append("The form has a suggested answer.")
+    # An invisible character disables images and HTML, as in the form. A backslash would show up in code.
+    lines += ["---", re.sub(r"!(?=\[)|<(?=[A-Za-z/!?])(?!https?://)", "\\g<0>\u2060", clean(question.prompt))]
+    text, rest = "\n\n".join(lines), "…\n\nRead the rest in the form."
+    return text if len(text) <= MAX_PROMPT_CHARACTERS else text[: MAX_PROMPT_CHARACTERS - len(rest)] + rest
+
+
+def _escaped(text: str) -> str:
+    return re.sub(r"[\\`*_\[\]<>&~]", r"\\\g<0>", clean_line(text, 600))
