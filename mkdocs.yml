@@ -104,6 +104,6 @@ nav:
       - Flyte: explanation/flyte.md
       - Libraries: explanation/libraries.md
   - Migrate:
-      - Comparison with conditions: comparison.md
+      - "Conditions: use them together": conditions.md
       - Moving from conditions: moving-from-conditions.md
       - Moving from 2.x: moving-from-2x.md
