@@ -264,6 +264,8 @@ def _prompt(link: FormLink, reasons: Sequence[str]) -> str:
         how = "to answer."
     elif _kind(form) == "bool":
         how = "or answer here. Yes means “{}”, and No means “{}”.".format(*_labels(form))
+    elif form.kind in ("int", "float", "str"):
+        how = f"or answer here. {form.field(form.blank()).hint}"
     else:
         how = f"or answer here: {form.outline()}"
     lines = [f"**The last answer wasn't accepted.** {_escaped(' '.join(reasons))}"] if reasons else []
