@@ -42,6 +42,7 @@ _LIFETIME_SECONDS = 7 * 86_400
 """The timeout of a condition if its question has no deadline. A task that is still waiting then creates another."""
 
 _LONGEST_PAUSE = 10.0
+_STALLED_SECONDS = 5.0
 
 
 class Conditions:
@@ -69,10 +70,18 @@ class Conditions:
 
     async def close_all(self) -> None:
         """Closes all conditions, because the process is exiting. Otherwise, Flyte lists the finished run as paused."""
+
+        async def closed() -> None:
+            await self._listed.wait()
+            async with self._creating:
+                await asyncio.gather(*self._followers.values())
+
         self._exiting.set()
-        await self._listed.wait()
-        async with self._creating:
-            await asyncio.gather(*self._followers.values())
+        closing, left = asyncio.create_task(closed()), math.inf
+        # Hundreds of conditions take a while, so only give up when there is no progress.
+        while not closing.done() and len(self._work) < left:
+            left = len(self._work)
+            await asyncio.wait((closing,), timeout=_STALLED_SECONDS)
 
     # From Flyte to the store
 

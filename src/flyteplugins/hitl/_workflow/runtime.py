@@ -51,6 +51,7 @@ _GRACE_SECONDS = 30.0
 """How long after a canceled wait something, such as a retry of its task, may wait for the request again."""
 
 _CLOSING_SECONDS = 5.0
+_CLOSING_CONDITIONS_SECONDS = 120.0
 
 
 class OwnRequests:
@@ -370,7 +371,7 @@ class ProcessRuntime(Runtime):
             return  # A fork inherits the exit handler, but not the app and the events.
         self.waiter.stop()
         closing = [background.submit(each.close_all) for each in tuple(self._conditions.values()) if each]
-        futures.wait(closing, _CLOSING_SECONDS)
+        futures.wait(closing, _CLOSING_CONDITIONS_SECONDS)
         run_to_end(self.open_requests.close_all())
         if self._app is not None:
             self._app.stop()
