@@ -87,7 +87,7 @@ def test_the_log_of_a_task_has_a_command_instead_of_the_link(
     with cluster.attempt(1) as attempt:
         link = attempt.link()
         told = [line for line in attempt.lines if "is waiting for an answer" in line]
-        (command,) = [line.partition("running: flyte hitl ")[2] for line in told]
+        (command,) = [line.partition(": flyte hitl ")[2] for line in told]
         done = subprocess.run(
             [sys.executable, "-m", "flyteplugins.hitl.cli", *shlex.split(command)],
             env={**clean_environment(tmp_path), **s3_server.environment},
