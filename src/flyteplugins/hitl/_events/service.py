@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import itertools
 import logging
-import re
 import secrets
 from collections import defaultdict
 from collections.abc import Callable
@@ -18,7 +17,7 @@ from pydantic import JsonValue
 
 from .._concurrency import Once, in_thread
 from .._forms.form import Form
-from .._storage.records import Origin, Question, Request, Response, identity_of, origin_part, status_of
+from .._storage.records import REQUEST_ID, Origin, Question, Request, Response, identity_of, origin_part, status_of
 from .._storage.store import Clock, Store, StoreClock, new_nonce
 from .._types import Channel, Status
 from ..errors import DamagedRecord, InvalidAnswer, RequestNotFound, StoreUnavailable
@@ -32,14 +31,13 @@ from .uploads import Uploads, checked_changes
 
 logger = logging.getLogger("flyteplugins.hitl")
 
-_REQUEST_ID = re.compile(r"[a-z2-7]{26}")
 
 _RING_SECONDS = 2.0
 """Timeout for ringing the doorbell, while a person waits. If it fails, the workflow notices at its next poll."""
 
 
 def doorbell_path(origin_id: str) -> str:
-    """The object that tells a task to look for answers. Any change of its content rings."""
+    """The object that tells a task to look for answers. Any change to its content counts as a ring."""
     return f"doorbells/{origin_id}"
 
 
@@ -70,7 +68,7 @@ class Service:
         self._links: Once[Links] = Once()
 
     async def now(self, *, is_required: bool = False) -> datetime:
-        """The current time. Reads the store's clock again if that was long ago. See `StoreClock.sync`."""
+        """The current time. Syncs with the store's clock when needed. See `StoreClock.sync`."""
         if isinstance(self.clock, StoreClock):
             await self.clock.sync(is_required=is_required)
         return self.clock.now()
@@ -86,7 +84,7 @@ class Service:
         return await self._links.get(load)
 
     async def links_now(self) -> Links:
-        """The same, but reads the key again, because the store may have been emptied and got a new one."""
+        """Like `links`, but reads the key again, in case the store was emptied and has a new one."""
         links, key = await self.links(), await signing_key(self.store)
         if not links.is_signed_with(key.secret):
             self._links = Once()
@@ -114,7 +112,7 @@ class Service:
             occurrence: The same, but counts only events with this content.
             idempotency_key: The caller's own key, which replaces both counts.
             timeout_seconds: The time to answer; `None` for no limit. It has no effect if the question was asked before.
-            earlier: The requests that the attempt knows of; `None` if this is its first.
+            earlier: The requests that the attempt knows about; `None` if this is its first.
         """
         if idempotency_key is not None:
             turn = occurrence = 1
@@ -178,7 +176,7 @@ class Service:
 
     async def request(self, request_id: str) -> Request:
         request = None
-        if _REQUEST_ID.fullmatch(request_id):
+        if REQUEST_ID.fullmatch(request_id):
             request = await self.store.read(request_path(request_id), Request)
         if request is None or request.request_id != request_id:
             raise RequestNotFound(
@@ -207,13 +205,13 @@ class Service:
         return any(outcome is not None and not was_abandoned(outcome) for outcome in outcomes)
 
     async def opened(self, request_id: str, proof: Credentials) -> Request:
-        """Reads a request for a caller."""
+        """Reads a request, and checks the caller's credentials."""
         request = await self.request(request_id)
         await self.authorize(request, proof)
         return request
 
     async def authorize(self, request: Request, proof: Credentials) -> None:
-        """Raises `AccessDenied` if the caller has no right to the request."""
+        """Raises `AccessDenied` if the caller may not access the request."""
         proof.check(request, await self.links())
 
     async def response(self, request: Request) -> Response | None:
@@ -363,20 +361,20 @@ class Service:
         channel: Literal[Channel.WORKFLOW, Channel.CLI] = Channel.WORKFLOW,
         responder: str | None = None,
     ) -> Response:
-        """Closes a request without an answer, unless it is closed already.
+        """Closes a request without an answer, unless it's already closed.
 
         Returns:
-            The outcome, which may be another one.
+            The outcome, which may be one that was written first.
         """
         return await self._close(request, status="cancelled", channel=channel, comment=reason, responder=responder)
 
     async def end(self, request: Request) -> Response:
-        """Closes a request because its run ended, unless it is closed already. A later run can ask it again."""
+        """Closes a request because its run ended, unless it's already closed. A later run can ask it again."""
         comment = "The run ended before anyone answered."
         return await self._close(request, status="cancelled", channel=Channel.RUN_ENDED, comment=comment)
 
     async def replace(self, request: Request, replaced_by: str) -> Response:
-        """Closes a request because another one takes its place, unless it is closed already."""
+        """Closes a request because another one takes its place, unless it's already closed."""
         return await self._close(request, status="replaced", channel=Channel.WORKFLOW, replaced_by=replaced_by)
 
     async def _close(

@@ -30,7 +30,7 @@ from .answers import invalid_answer
 from .links import base32
 
 MAX_FILES = 1_000
-"""Per answer. Each has a record to read."""
+"""The most files per answer. Each one costs a read."""
 
 MAX_NAME_CHARACTERS = 200
 """File systems allow 255 bytes."""
@@ -181,7 +181,7 @@ _DETECTABLE_TYPES = {media_type for _, _, media_type in _SIGNATURES}
 
 
 def detect_type(head: bytes, declared: str, name: str) -> str:
-    """Detects the media type of a file. Its first bytes count more than what the sender says."""
+    """Detects the media type of a file. Its first bytes take precedence over the declared type."""
     for signature, offset, media_type in _SIGNATURES:
         if head[offset : offset + len(signature)] == signature:
             return media_type

@@ -225,7 +225,7 @@ class FieldType(ABC):
         """
 
     def parse_part(self, value: object) -> JsonValue:
-        """Does the same for a part of a value. If a form only starts with it, `null` means an empty field."""
+        """Like `parse_json`, for part of a value. In an initial value, `null` means an empty field."""
         if value is None and self.node.is_initial and self.is_blank(None):
             return None
         return self.parse_json(value)

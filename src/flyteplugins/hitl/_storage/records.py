@@ -48,7 +48,7 @@ def _in_utc(moment: datetime) -> datetime:
 NonEmpty = Annotated[str, Field(min_length=1)]
 Digest = Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
 UtcDatetime = Annotated[AwareDatetime, AfterValidator(_in_utc)]
-_REQUEST_ID = re.compile(r"[a-z2-7]{26}")
+REQUEST_ID = re.compile(r"[a-z2-7]{26}")
 
 
 class Frozen(BaseModel):
@@ -97,7 +97,7 @@ class RequestRecord(Record):
     request_id: NonEmpty
 
     def belongs_at(self, path: str) -> bool:
-        return _REQUEST_ID.fullmatch(self.request_id) is not None and self.request_id in path.replace("/", "")
+        return REQUEST_ID.fullmatch(self.request_id) is not None and self.request_id in path.replace("/", "")
 
 
 # Questions

@@ -35,7 +35,7 @@ CLOCK_PATH = "checks/clock"
 
 
 class Clock(Protocol):
-    """Tells the time. This package has no other source of it."""
+    """The source of time for deadlines and records."""
 
     def now(self) -> datetime: ...
 
@@ -96,7 +96,7 @@ class Store:
                 await self.backend.put(path, content, "create")
             except (ObjectExists, StoreUnavailable) as error:
                 # Neither error says who won. If the reply to our write got lost, obstore's retry finds our own object,
-                # and a busy store may say "exists" with nothing stored. Only the object itself tells.
+                # and a busy store may say "exists" with nothing stored. We have to read the object.
                 unclear = error
             else:
                 return record, True
@@ -254,7 +254,7 @@ class StoreClock:
         must_measure = is_required and not self._is_known
         if time.monotonic() - self._measured < _SYNC_SECONDS and not must_measure:
             return
-        # Before the first `await`, so that calls at the same time don't all measure.
+        # Before the first `await`, so that concurrent calls don't all measure.
         self._measured, before = time.monotonic(), self._measured
         try:
             self._difference = await asyncio.wait_for(self._measure(), None if must_measure else _MEASURE_SECONDS)
@@ -278,7 +278,7 @@ class StoreClock:
         if meta is None:
             return self._difference  # Someone has just deleted it.
         written = meta["last_modified"]
-        # Stores cut off the fraction of the second.
+        # Stores truncate timestamps to whole seconds.
         least, most = written - ended, written + timedelta(seconds=1) - started
         if least <= timedelta() <= most:
             return timedelta()
@@ -310,7 +310,7 @@ class AppendOnlyLog(Generic[RecordT]):
         return existing
 
     async def length(self) -> int:
-        """The number of entries. Reads few of them, however long the log is."""
+        """The number of entries. Uses a binary search, so it takes few reads."""
         length, step = 0, 1
         while await self.read(length + step - 1) is not None:
             length += step

@@ -105,7 +105,7 @@ def body_schema(kind: type[BaseModel], *media_types: str) -> dict[str, Any]:
 
 
 class ErrorsMiddleware:
-    """Replies to exceptions. If the reply has started already, the server cuts it off.
+    """Replies to exceptions. If the reply has already started, the server cuts it off.
 
     No exception leaves this middleware. The script that runs the app may report exceptions to a service, together with
     local variables, and those contain people's links.

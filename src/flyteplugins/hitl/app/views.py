@@ -36,8 +36,8 @@ from .inbox import inbox_query, opened_inbox, to_next_question
 from .rendering import base_of, markup
 from .state import state_of
 
-_MAX_VALUES = 1_000  # Of an answer, on a page.
-_MAX_CHARACTERS = 500_000  # Of an answer, on a page.
+_MAX_VALUES = 1_000  # The most values of an answer that a page shows.
+_MAX_CHARACTERS = 500_000  # The most values of an answer that a page shows.
 _MAX_NAMED_UPLOADS = 200  # Each name is a read from the store. More files are shown without their names.
 _DELIVERIES_SECONDS = 1.0  # If the store is slower, a page doesn't show the notifications.
 
@@ -199,7 +199,7 @@ async def render_question(
     variables: Callable[[], dict[str, Any]],
     status: int = HTTPStatus.OK,
 ) -> HTMLResponse:
-    """Renders a page of a question. Its variables are made in another thread, because that may take a while."""
+    """Renders a page of a question. Its variables are computed in another thread, because that may take a while."""
     access = await access_to(connection, request.request_id)
     inbox = await opened_inbox(connection) if access.inbox else None
     if inbox is not None and inbox.answered is not None:
@@ -261,7 +261,7 @@ def _in_words(form: Form, value: JsonValue) -> FormattedValue:
         characters_left -= len(text)
         return replace(words, label=clipped(words.label), text=text, parts=tuple(map(shortened, words.parts)))
 
-    # The words for reviews and tables are short, however many values they have.
+    # Reviews and tables have short summaries, however many values they have.
     words = shortened(form.words(value if form.kind in ("review", "frame") else _beginning(value, budget)))
     if next(budget, None) is not None:
         return words
@@ -332,11 +332,6 @@ async def _changes(connection: HTTPConnection, request: Request, response: Respo
 def _files_in(form: Form, value: JsonValue) -> list[JsonValue]:
     """The descriptions of the uploaded files in an answer."""
     found: list[JsonValue] = []
-
-    def collect(leaf: JsonValue) -> JsonValue:
-        found.append(leaf)
-        return leaf
-
     if form.takes_files and value is not None:
-        form.mapped(value, {"file": collect})
+        form.mapped(value, {"file": found.append})
     return [each for each in found if isinstance(each, dict)]
