@@ -182,7 +182,7 @@ class Outcome(Generic[T]):
     Attributes:
         value: The answer, or the value of `on_timeout=`. `None` if there is neither.
         status: `completed`, `timed_out`, `cancelled` or `replaced`.
-        responder: The verified name of the person who answered, or `None`.
+        responder: Who answered: their name if they signed in, or a description such as “someone with the link”.
         channel: How the event ended.
         comment: The responder's comment, or the reason for a cancellation.
         asked_at: When the question was asked, in UTC.

@@ -46,7 +46,7 @@ from ..errors import (
 
 
 def local_responder() -> str:
-    """The responder's name in a record if only the machine tells who answered."""
+    """The responder's name for answers given on this machine."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):
@@ -362,7 +362,7 @@ class PendingAnswers:
     async def judge(self, number: int, errors: Sequence[FieldError]) -> Verdict:
         """Stores the result of a validation. No errors mean that the answer is accepted.
 
-        Returns the verdict that counts, which is another one if another attempt was faster.
+        If another attempt stored a verdict first, returns that one.
         """
         verdict = Verdict(
             nonce=new_nonce(),
@@ -446,7 +446,7 @@ async def errors_of(validate: Validate, value: object) -> tuple[FieldError, ...]
     """
     try:
         result = await in_daemon_thread(validate, value)
-        # The call of an async function only returns a coroutine.
+        # Calling an async function only returns a coroutine.
         errors = _returned_errors(await result if inspect.isawaitable(result) else result)
         return _limited(errors) if errors else ()
     except InvalidAnswer as error:
@@ -455,7 +455,7 @@ async def errors_of(validate: Validate, value: object) -> tuple[FieldError, ...]
         details = error.errors(include_url=False, include_input=False)
         return _limited([FieldError(field=".".join(["value", *map(str, e["loc"])]), reason=e["msg"]) for e in details])
     except HitlError:
-        raise  # Some are ValueErrors too, and mean that the function itself uses this package wrongly.
+        raise  # Some are ValueErrors too, and mean that the function itself misuses this package.
     except (ValueError, AssertionError) as error:
         return _limited([FieldError(field="value", reason=str(error))])
 

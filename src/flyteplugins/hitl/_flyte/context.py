@@ -53,7 +53,7 @@ class Attempt:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def count(self, *what: str) -> int:
-        """Counts one more of this, and returns how many there are now."""
+        """Increments a counter, and returns its new value."""
         with self._lock:
             self._counts[what] += 1
             return self._counts[what]

@@ -225,7 +225,7 @@ def configure(
         open_browser: Whether a script opens its questions in a browser, if its terminal is on a machine with a screen.
         fsync: Whether writes to a store in a local folder wait until the data is on the disk. Without it, a power
             failure may lose accepted answers.
-        public_address: The app's address for links, if people reach it at another one than the workflow.
+        public_address: The app's address for links, if it differs from the one that the workflow uses.
         check_endpoint: Whether to check that an app answers at `endpoint` before the first question.
         conditions: Whether questions on a cluster also appear as conditions in Flyte, where people can answer them.
         image: The URI of the app's image on a cluster. By default, Flyte builds one.

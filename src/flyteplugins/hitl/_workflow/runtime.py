@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("flyteplugins.hitl")
 
 _GRACE_SECONDS = 30.0
-"""How long after a canceled wait something, such as a retry of its task, may wait for the request again."""
+"""How long a request stays open after its wait is canceled, so that a retry of the task can pick it up."""
 
 _CLOSING_SECONDS = 5.0
 _CLOSING_CONDITIONS_SECONDS = 120.0
@@ -82,7 +82,7 @@ class OwnRequests:
             self._cancelled.add(request.request_id)
 
     def release(self, request: Request) -> None:
-        """Does the same as if the request's events were gone. The traceback of an error may keep them in memory."""
+        """Acts as if the request's events were gone. The traceback of an error may keep them in memory."""
         with self._lock:
             finalizers = tuple(self._holders[request.request_id])
         for finalizer in finalizers:
