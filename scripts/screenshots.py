@@ -8,17 +8,17 @@ import tempfile
 from pathlib import Path
 from typing import Literal
 
+from flyte.models import ActionID
+
 REPOSITORY = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(REPOSITORY))
 
 from playwright.sync_api import Browser  # noqa: E402
 
 from flyteplugins.hitl import testing  # noqa: E402
-from flyteplugins.hitl._storage.records import Origin  # noqa: E402
 from tests.support.browser import running_browser  # noqa: E402
-from tests.support.questions import create_request, question  # noqa: E402
 from tests.support.scripts import Link  # noqa: E402
-from tests.support.sites import LocalApp, local_app, run  # noqa: E402
+from tests.support.sites import LocalApp, local_app  # noqa: E402
 
 IMAGES = REPOSITORY / "docs" / "images"
 
@@ -49,31 +49,28 @@ def main() -> int:
 
 
 def ask(app: LocalApp) -> Link:
-    origin = Origin(project="flytesnacks", domain="development", run="r8f3k2", action="a0")
-    content = question(bool, name="review_decision", prompt=PROMPT)
-    return app.link(run(create_request(app.service, content, origin=origin)))
+    action = ActionID(project="flytesnacks", domain="development", run_name="r8f3k2", name="a0")
+    return app.link(app.ask(name="review_decision", prompt=PROMPT, action=action))
 
 
 def ask_first(app: LocalApp) -> Link:
     """Asks the question from the tutorial's first example."""
     with testing.answers(lambda question: True) as seen:
         runpy.run_path(str(FIRST))
-    content = question(bool, name=seen[0].name, prompt=seen[0].prompt)
-    return app.link(run(create_request(app.service, content, origin=Origin(run="script-d54e13db", action="script"))))
+    action = ActionID(run_name="script-d54e13db", name="script")
+    return app.link(app.ask(name=seen[0].name, prompt=seen[0].prompt, action=action))
 
 
 def ask_several(app: LocalApp) -> Link:
     """Asks several questions in a run, and returns the link to its inbox."""
-    origin = Origin(project="flytesnacks", domain="development", run="r7x2m9", action="a0")
+    action = ActionID(project="flytesnacks", domain="development", run_name="r7x2m9", name="a0")
     for minutes, name, prompt in (
         (25, "deploy_model", "Deploy the new fraud model? It finds **93%** of all cases, 2% more than the old one."),
         (240, "training_budget", "How many GPU hours can the nightly training use?"),
         (1500, "invoice_total", "What is the total of this invoice? The model read `1,204.50` and isn't sure."),
     ):
-        run(
-            create_request(app.service, question(name=name, prompt=prompt), origin=origin, timeout_seconds=60 * minutes)
-        )
-    return Link(f"{app.endpoint}/?inbox={run(app.service.links()).inbox_key(origin.run_id())}")
+        question = app.ask(name=name, prompt=prompt, action=action, timeout_seconds=60 * minutes)
+    return Link(f"{app.endpoint}/?inbox={app.inbox_key(question)}")
 
 
 def take(browser: Browser, link: Link, name: str, scheme: Literal["light", "dark"]) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import getpass
 import re
 import signal
 import socket
@@ -16,17 +17,16 @@ from urllib.parse import urlsplit
 import httpx
 import pytest
 
-from flyteplugins.hitl._events.answers import local_responder
 from tests.support.cli import cli_environment, hitl, running_command, terminal_command
 from tests.support.processes import free_port
 from tests.support.proxies import Fault, fault_proxy, matching
 from tests.support.scripts import SCRIPTS, RunningScript, running_script
-from tests.support.sites import Asker, run
+from tests.support.sites import Asker
 from tests.support.stores import RunningStore, use_env
 
 pytestmark = pytest.mark.slow
 
-ME = local_responder()
+ME = f"{getpass.getuser()} on this machine"
 _SECONDS = 60.0
 
 
@@ -165,7 +165,7 @@ def test_serve_finishes_submissions_after_sigterm(s3_server: RunningStore) -> No
     with use_env(s3_server.environment):
         asker = Asker(url)
         request = asker.ask(int)
-        token = run(asker.service.links()).token(request.request_id)
+        token = request.token
     replies: list[httpx.Response] = []
     with fault_proxy(s3_server.port) as proxy:
         with running_command("serve", "--store", url, "--port", str(port), **proxy.environment(s3_server)) as app:

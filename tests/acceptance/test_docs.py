@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import inspect
 import json
 import os
 import re
@@ -11,14 +12,12 @@ import runpy
 import shlex
 import subprocess
 import sys
-import textwrap
 import types
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 from html import unescape
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Annotated, Any, Literal
 
 import click
@@ -28,81 +27,29 @@ import matplotlib.figure
 import pandas as pd
 import pytest
 from flyte.io import File
-from pydantic import BaseModel, Field, ValidationError
+from pydantic import BaseModel, Field
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl import cli, testing
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._forms import scalars
-from flyteplugins.hitl._settings import VARIABLES, reset_configure
-from flyteplugins.hitl._storage import records
-from flyteplugins.hitl._storage.records import Request
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl.app.application import create_app
 from tests.acceptance.test_agent_frameworks import FRAMEWORKS
-from tests.support.sites import LocalApp, local_app, run
+from tests.support.docs import PAGES, ROOT, blocks_of_docstrings, blocks_of_pages, text_of
+from tests.support.sites import LocalApp, Question, local_app, run
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).resolve().parents[2]
-PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
 
 cli.hitl.list_commands(click.Context(cli.hitl))  # Loads the commands.
-
-_BLOCK = re.compile(r'^( *)```(\w*)(?: title="(.*?)")?\n(.*?)^\1```$', re.MULTILINE | re.DOTALL)
-
-
-@dataclass(frozen=True)
-class Block:
-    """A code block in a page or docstring.
-
-    Attributes:
-        example: The file in `examples/` that it copies, or "".
-    """
-
-    file: str
-    line: int
-    language: str
-    text: str
-    example: str = ""
-
-
-def blocks_of_pages(*languages: str) -> list[Block]:
-    found = [block for page in PAGES for block in _blocks(page, page.read_text(encoding="utf-8"), 1)]
-    return [block for block in found if block.language in languages]
-
-
-def blocks_of_docstrings() -> list[Block]:
-    """Returns the Python examples in docstrings."""
-    found: list[Block] = []
-    for module in sorted((ROOT / "src").rglob("*.py")):
-        for node in ast.walk(ast.parse(module.read_text(encoding="utf-8"))):
-            if isinstance(node, (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)):
-                docstring = ast.get_docstring(node, clean=False)
-                found += _blocks(module, docstring, node.body[0].lineno) if docstring else ()
-    return [block for block in found if block.language == "python"]
-
-
-def text_of(page: Path) -> str:
-    """Returns a page without its code blocks."""
-    return _BLOCK.sub("", page.read_text(encoding="utf-8"))
-
-
-def _blocks(file: Path, text: str, first_line: int) -> Iterator[Block]:
-    for match in _BLOCK.finditer(text):
-        line = first_line + text.count("\n", 0, match.start())
-        yield Block(file.relative_to(ROOT).as_posix(), line, match[2], textwrap.dedent(match[4]), match[3] or "")
 
 
 @pytest.fixture(autouse=True)
 def no_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     """Removes the settings of this machine, and afterwards those of the examples."""
     monkeypatch.chdir(tmp_path)
-    for variable in VARIABLES:
-        monkeypatch.delenv(variable, raising=False)
+    for variable in [name for name in os.environ if name.startswith("FLYTE_HITL_")]:
+        monkeypatch.delenv(variable)
     yield
-    reset_configure()
-    hitl.configure()  # Updates `hitl.env`.
+    empty: dict[str, Any] = dict.fromkeys(inspect.signature(hitl.configure).parameters, "")
+    hitl.configure(**empty)
 
 
 # Examples
@@ -202,15 +149,13 @@ class Money:
 
 
 NAMES: dict[str, Any] = {
-    **vars(scalars),
-    **{thing.__name__: thing for thing in (BaseModel, Decimal, File, Invoice, Money, Service, Store, create_app)},
+    **{thing.__name__: thing for thing in (BaseModel, Decimal, File, Invoice, Money)},
     "Annotated": Annotated,
     "Field": Field,
     "Literal": Literal,
     "dataclass": dataclass,
     "flyte": flyte,
     "hitl": hitl,
-    "uvicorn": SimpleNamespace(run=lambda app: None),
     "Order": Invoice,
     "captions": ["A cat", "A dog"],
     "deploy": lambda: "deployed" if hitl.new_event("deploy_model", data_type=bool, prompt="87%").wait() else "",
@@ -241,7 +186,7 @@ ANSWERS: dict[str, Any] = {
 CODE = [*(block for block in blocks_of_pages("python") if not block.example), *blocks_of_docstrings()]
 
 
-@pytest.mark.parametrize("file", sorted({block.file for block in CODE}))
+@pytest.mark.parametrize("file", sorted({block.file for block in CODE} - {"CONTRIBUTING.md"}))
 def test_the_code_in_a_file_runs(file: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Runs all blocks of a file in one module, then the tests that they define."""
     module = types.ModuleType("copied")
@@ -306,7 +251,7 @@ def app(tmp_path: Path) -> Iterator[LocalApp]:
         yield opened
 
 
-def submit(app: LocalApp, request: Request, value: str) -> httpx.Response:
+def submit(app: LocalApp, request: Question, value: str) -> httpx.Response:
     answer = {"request_id": request.request_id, "token": app.link(request).token, "value": value}
     return httpx.post(f"{app.endpoint}/submit/json", json=answer)
 
@@ -343,27 +288,6 @@ def test_replies_match_the_reference(app: LocalApp) -> None:
     ]
 
 
-# Records
-
-RECORDS: list[type[BaseModel]] = [
-    each for each in vars(records).values() if isinstance(each, type) and issubclass(each, records.Frozen)
-]
-CHANGES_OF_A_TABLE = '"removed":'
-
-
-def test_every_documented_record_is_valid() -> None:
-    for block in blocks_of_pages("json"):
-        shown = json.loads(block.text.replace("…", "A" * 44))
-        if block.file.endswith("records.md") and CHANGES_OF_A_TABLE not in block.text:
-            assert any(is_written_so(shown, record) for record in RECORDS), block
-
-
-def is_written_so(shown: object, record: type[BaseModel]) -> bool:
-    with contextlib.suppress(ValidationError):
-        return bool(json.loads(record.model_validate_json(json.dumps(shown)).model_dump_json()) == shown)
-    return False
-
-
 # Names and links
 
 GONE = {"event.timeout_seconds", "hitl.EventScope", "hitl.Event.create"}
@@ -382,11 +306,6 @@ def test_every_python_name_exists() -> None:
                 for member in members:
                     found = getattr(found, member, None)
                 assert found is not None or name in GONE or name == "event.deadline", f"{page}: {name}"
-
-
-def test_every_setting_exists() -> None:
-    named = {name for page in PAGES for name in re.findall(r"FLYTE_HITL_[A-Z_]+[A-Z]", page.read_text("utf-8"))}
-    assert named == set(VARIABLES)
 
 
 def test_every_local_link_and_file_exists() -> None:

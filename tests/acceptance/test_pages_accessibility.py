@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.support.browser import add_comment, check_accessible, send
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
 
@@ -93,16 +93,16 @@ def refused_because_answered(app: LocalApp, page: Page) -> None:
 
 
 def timed_out_with_fallback(app: LocalApp, page: Page) -> None:
-    request = app.ask(int, on_timeout=40, timeout_seconds=60)
-    app.clock.advance(61)
-    run(app.service.expire(request))
+    request = app.ask(int, on_timeout=40, timeout_seconds=0.01)
+    request.wait()
+    app.clock.advance(1)
     app.open(page, request)
     expect(page.get_by_text("the workflow continues with")).to_be_visible()
 
 
 def cancelled(app: LocalApp, page: Page) -> None:
     request = app.ask(int)
-    run(app.service.cancel(request, "The budget is settled."))
+    request.cancel("The budget is settled.")
     app.open(page, request)
 
 

@@ -13,11 +13,9 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from flyteplugins.hitl import show as shown
-from flyteplugins.hitl._storage.records import Request
 from tests.support.browser import Watched, accepted, check_accessible
-from tests.support.files import PDF, png, save_attachments, wav, with_attachments
-from tests.support.questions import create_request, question
-from tests.support.sites import LocalApp, run
+from tests.support.files import PDF, png, wav
+from tests.support.sites import LocalApp, Question
 
 pytestmark = pytest.mark.slow
 
@@ -47,10 +45,9 @@ def curve() -> matplotlib.figure.Figure:
     return figure
 
 
-def ask(app: LocalApp, *things: Any, prompt: str = "Is it right?", name: str = "release_model") -> Request:
+def ask(app: LocalApp, *things: Any, prompt: str = "Is it right?", name: str = "release_model") -> Question:
     """Asks a question with attachments."""
-    content = with_attachments(question(bool, name=name, prompt=prompt), run(save_attachments(app.service, *things)))
-    return run(create_request(app.service, content))
+    return app.ask(name=name, prompt=prompt, show=list(things))
 
 
 def data() -> list[Any]:

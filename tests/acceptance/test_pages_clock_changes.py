@@ -57,7 +57,7 @@ def test_a_correction_in_the_repeated_hour_keeps_its_offset(
         watched.page.locator("#value").fill(typed)
         send(watched.page)
         expect(accepted(watched.page)).to_be_visible()
-    assert app.value(request, datetime) == utc(meant)
+    assert request.wait() == utc(meant)
 
 
 def test_choose_between_two_times_in_the_repeated_hour(app: LocalApp, browser: Browser) -> None:
@@ -77,7 +77,7 @@ def test_choose_between_two_times_in_the_repeated_hour(app: LocalApp, browser: B
             page.get_by_role("radio", name=f"{which} the change").nth(number).check()
         send(page)
         expect(accepted(page)).to_be_visible()
-    window = app.value(request, Window)
+    window = request.wait()
     assert window.opens == initial.opens
     assert window.closes == utc("2026-10-25T00:30")
     assert window.pauses == [utc("2026-10-25T01:30"), utc("2026-10-25T01:59")]
@@ -101,5 +101,5 @@ def test_a_skipped_time_is_invalid(data_type: Any, field: str, app: LocalApp, br
         page.get_by_label(field).fill("2026-03-29T03:30")
         send(page)
         expect(accepted(page)).to_be_visible()
-    answer = app.value(request, data_type)
+    answer = request.wait()
     assert (answer.at if field == "At, in" else answer) == utc("2026-03-29T01:30")

@@ -94,6 +94,6 @@ def test_drafts_include_rows_but_no_secrets(app: LocalApp, page: Page) -> None:
     page.get_by_label("Password").fill("hunter3")
     send(page)
     expect(accepted(page)).to_be_visible()
-    tour = app.value(request, Tour)
+    tour = request.wait()
     assert (tour.guide, tour.password.get_secret_value()) == ("Ada", "hunter3")
     assert [stop.place for stop in tour.stops] == ["Bath", "York"]

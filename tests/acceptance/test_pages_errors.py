@@ -46,4 +46,4 @@ def test_the_error_summary_links_to_the_fields(app: LocalApp, page: Page) -> Non
     page.get_by_label("Value").fill("2")
     send(page)
     expect(accepted(page)).to_be_visible()
-    assert app.value(request, Order).lines[1].qty == 3
+    assert request.wait().lines[1].qty == 3

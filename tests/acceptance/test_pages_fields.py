@@ -210,7 +210,7 @@ def test_the_workflow_gets_the_answer(name: str, app: LocalApp, page: Page) -> N
     kind.fill(page)
 
     expect(accepted(page)).to_be_visible()
-    assert app.value(request, kind.data_type) == kind.value
+    assert request.wait() == kind.value
 
 
 @pytest.mark.parametrize("name", ["list", "union"])
@@ -269,7 +269,7 @@ def test_times_use_the_time_zone_of_the_browser(
         field.fill(day)
         send(watched.page)
         expect(accepted(watched.page)).to_be_visible()
-    assert app.value(request, datetime) == value
+    assert request.wait() == value
 
 
 def test_unchanged_times_keep_their_microseconds(app: LocalApp, page: Page) -> None:
@@ -279,7 +279,7 @@ def test_unchanged_times_keep_their_microseconds(app: LocalApp, page: Page) -> N
     app.open(page, request)
     send(page)
     expect(accepted(page)).to_be_visible()
-    assert app.value(request, both) == (moment, time(8, 0, 0, 1))
+    assert request.wait() == (moment, time(8, 0, 0, 1))
 
 
 def test_search_in_a_long_list(app: LocalApp, page: Page) -> None:
@@ -290,7 +290,7 @@ def test_search_in_a_long_list(app: LocalApp, page: Page) -> None:
     expect(page.get_by_role("combobox")).to_have_value("Country 33")
     send(page)
     expect(accepted(page)).to_be_visible()
-    assert app.value(request, Country) == "Country 33"
+    assert request.wait() == "Country 33"
 
 
 def test_fill_in_a_form_by_keyboard(app: LocalApp, page: Page) -> None:
@@ -330,7 +330,7 @@ def test_fill_in_a_form_by_keyboard(app: LocalApp, page: Page) -> None:
     press("Send answer")
 
     expect(accepted(page)).to_be_visible()
-    bill = app.value(request, Bill)
+    bill = request.wait()
     assert (bill.number, bill.customer.name, bill.issued) == ("2026-117", "Grace", date(2026, 3, 1))
     assert [line.article for line in bill.lines] == ["Milk", "Tea"]
     assert bill.payment == Transfer(iban="DE02", arrives=date(2026, 3, 10))

@@ -9,17 +9,16 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._events.links import ALL_RUNS
 from tests.support.browser import check_accessible, tab_to, watched_page
 from tests.support.scripts import SCRIPTS, RunningProcess
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp
 from tests.support.terminal import terminal_script
 
 pytestmark = pytest.mark.slow
 
 
 def inbox_url(app: LocalApp) -> str:
-    return f"{app.endpoint}/?inbox={run(app.service.links()).inbox_key(ALL_RUNS)}"
+    return f"{app.endpoint}/?inbox={app.inbox_key()}"
 
 
 def test_ten_questions_of_a_script_are_answered_in_one_tab_by_keyboard(

@@ -6,8 +6,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from tests.support.browser import accepted, watched_page
-from tests.support.questions import create_review
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
 
@@ -28,7 +27,7 @@ async (count) => {
 
 
 def test_review_10_000_items(browser: Browser, app: LocalApp) -> None:
-    request = run(create_review(app.service, [f"Caption {number}" for number in range(COUNT)], groups=["all"] * COUNT))
+    request = app.review([f"Caption {number}" for number in range(COUNT)], key=lambda item: "all")
     with watched_page(browser, app.endpoint) as watched:
         page = watched.page
         decided, saved = page.locator("#review-decided"), page.locator(".review-saved")

@@ -13,8 +13,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.support.browser import send
-from tests.support.questions import create_review
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
 
@@ -56,7 +55,7 @@ def a_form(app: LocalApp, page: Page) -> Callable[[], None]:
 
 
 def a_review(app: LocalApp, page: Page) -> Callable[[], None]:
-    app.open(page, run(create_review(app.service, ["one", "two"], bool)))
+    app.open(page, app.review(["one", "two"], bool))
     expect(page.locator(".review-saved")).to_have_text("All saved")
 
     def decide() -> None:
@@ -68,7 +67,7 @@ def a_review(app: LocalApp, page: Page) -> Callable[[], None]:
 
 def a_form_from_the_inbox(app: LocalApp, page: Page) -> Callable[[], None]:
     request = app.ask(str)
-    inbox_key = run(app.service.links()).inbox_key(request.origin.run_id())
+    inbox_key = app.inbox_key(request)
     page.goto(f"{app.link(request).url}&inbox={inbox_key}")
     return page.get_by_text("Answer later").click
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 import re
 from typing import Any, Literal
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 from pydantic import BaseModel
 
-from flyteplugins.hitl._storage.records import Request
-from flyteplugins.hitl.errors import FieldError
 from tests.support.browser import (
     Watched,
     accepted,
@@ -20,8 +19,7 @@ from tests.support.browser import (
     wait_until_held,
     watched_page,
 )
-from tests.support.questions import create_review, save_decisions
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp, Question
 
 pytestmark = pytest.mark.slow
 
@@ -36,16 +34,15 @@ class Invoice(BaseModel):
 INVOICES = [{"customer": f"Firm {number}", "total": 10.0 * number} for number in range(4)]
 
 
-def ask(app: LocalApp, items: list[Any], data_type: Any = bool, **content: Any) -> Request:
-    return run(create_review(app.service, items, data_type, **content))
-
-
 def texts(count: int) -> list[str]:
     return [f"Item {number}" for number in range(count)]
 
 
-def standing(app: LocalApp, request: Request) -> dict[int, Any]:
-    return dict(run(app.service.progress.review_state(request.request_id)).decided)
+def save_decisions(app: LocalApp, request: Question, decisions: dict[int, Any]) -> None:
+    """Saves decisions, as another tab does."""
+    entries = [{"items": [number], "value": value} for number, value in decisions.items()]
+    body = {"request_id": request.request_id, "token": request.token, "decisions": entries}
+    httpx.post(f"{app.endpoint}/review/progress", json=body, timeout=60).raise_for_status()
 
 
 def heading(page: Page, number: int, count: int) -> None:
@@ -66,7 +63,7 @@ def confirm(page: Page, button: str) -> None:
 
 
 def test_review_by_keyboard(app: LocalApp, page: Page) -> None:
-    request = ask(app, texts(6), Label)
+    request = app.review(texts(6), Label)
     app.open(page, request)
     ready(page)
     heading(page, 1, 6)
@@ -101,7 +98,7 @@ def test_review_by_keyboard(app: LocalApp, page: Page) -> None:
 
 
 def test_apply_a_decision_to_similar_items_and_undo_it(app: LocalApp, page: Page) -> None:
-    request = ask(app, texts(9), groups=["even" if number % 2 == 0 else "odd" for number in range(9)])
+    request = app.review(texts(9), key=lambda item: "odd" if texts(9).index(item) % 2 else "even")
     app.open(page, request)
     ready(page)
     page.keyboard.press("n")
@@ -113,16 +110,16 @@ def test_apply_a_decision_to_similar_items_and_undo_it(app: LocalApp, page: Page
     confirm(page, "Apply")
     expect(page.locator("#review-decided")).to_have_text("5")
     all_kept(page)
-    assert standing(app, request) == dict.fromkeys((0, 2, 4, 6, 8), False)
+    assert app.decisions(request) == dict.fromkeys((0, 2, 4, 6, 8), False)
 
     page.keyboard.press("u")
     expect(page.locator("#review-decided")).to_have_text("1")
     all_kept(page)
-    assert standing(app, request) == {0: False}
+    assert app.decisions(request) == {0: False}
 
 
 def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser: Browser) -> None:
-    request = ask(app, texts(12))
+    request = app.review(texts(12))
     context = browser.new_context()
     page = context.new_page()
     app.open(page, request)
@@ -138,12 +135,12 @@ def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser:
 
     expect(page.locator("#review-decided")).to_have_text("2")
     ready(page)
-    assert standing(app, request) == {0: True, 1: False}
+    assert app.decisions(request) == {0: True, 1: False}
     context.close()
 
 
 def test_two_reviewers_at_once(browser: Browser, app: LocalApp, page: Page) -> None:
-    request = ask(app, texts(3))
+    request = app.review(texts(3))
     app.open(page, request)
     ready(page)
     with watched_page(browser, app.endpoint) as other:
@@ -169,7 +166,7 @@ def test_two_reviewers_at_once(browser: Browser, app: LocalApp, page: Page) -> N
 
 
 def test_a_late_reply_does_not_undo_a_decision(app: LocalApp, page: Page) -> None:
-    app.open(page, ask(app, texts(3)))
+    app.open(page, app.review(texts(3)))
     ready(page)
     looks = hold(page, "**/progress?*")
     wait_until_held(page, looks, 1)
@@ -184,10 +181,10 @@ def test_a_late_reply_does_not_undo_a_decision(app: LocalApp, page: Page) -> Non
 
 
 def test_submitting_first_shows_new_decisions_of_others(app: LocalApp, no_js_page: Page) -> None:
-    request = ask(app, texts(2))
-    run(save_decisions(app.service, request, {0: True, 1: True}))
+    request = app.review(texts(2))
+    save_decisions(app, request, {0: True, 1: True})
     app.open(no_js_page, request)
-    run(save_decisions(app.service, request, {1: False}))
+    save_decisions(app, request, {1: False})
     no_js_page.get_by_role("button", name="Submit").click()
 
     expect(no_js_page.get_by_role("alert")).to_contain_text("made decisions on")
@@ -198,7 +195,7 @@ def test_submitting_first_shows_new_decisions_of_others(app: LocalApp, no_js_pag
 
 
 def test_review_without_javascript(app: LocalApp, no_js_page: Page) -> None:
-    request = ask(app, texts(3), Label)
+    request = app.review(texts(3), Label)
     app.open(no_js_page, request)
     heading(no_js_page, 1, 3)
     expect(no_js_page.get_by_role("button", name="Submit")).to_be_disabled()
@@ -224,7 +221,7 @@ def test_review_without_javascript(app: LocalApp, no_js_page: Page) -> None:
 
 def test_correct_records(app: LocalApp, watched: Watched) -> None:
     page = watched.page
-    request = ask(app, INVOICES, Invoice, initial=INVOICES)
+    request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)
     ready(page)
     page.get_by_label("Total").fill("12.5")
@@ -244,16 +241,16 @@ def test_correct_records(app: LocalApp, watched: Watched) -> None:
     expect(page.get_by_label("Total")).to_have_value("12.5")
     all_kept(page)
 
-    assert standing(app, request) == {0: {"customer": "Firm 0", "total": 12.5}, 1: INVOICES[1]}
+    assert app.decisions(request) == {0: {"customer": "Firm 0", "total": 12.5}, 1: INVOICES[1]}
     page.get_by_label("Total").fill("a lot")
     page.get_by_role("button", name="Save and continue").click()
     expect(page.get_by_role("alert")).to_contain_text("“a lot” is not a number")
     watched.faults.clear()  # The browser logs the 422 that is provoked here.
-    assert standing(app, request)[0] == {"customer": "Firm 0", "total": 12.5}
+    assert app.decisions(request)[0] == {"customer": "Firm 0", "total": 12.5}
 
 
 def test_unsaved_changes_to_an_item_are_kept_in_the_page(app: LocalApp, page: Page) -> None:
-    request = ask(app, INVOICES, Invoice, initial=INVOICES, allow_partial=True)
+    request = app.review(INVOICES, Invoice, initial=INVOICES, allow_partial=True)
     app.open(page, request)
     ready(page)
     page.get_by_label("Total").fill("99")
@@ -272,7 +269,7 @@ def test_unsaved_changes_to_an_item_are_kept_in_the_page(app: LocalApp, page: Pa
     heading(page, 1, 4)
     expect(page.get_by_label("Total")).to_have_value("99")
     all_kept(page)
-    assert standing(app, request) == {1: {"customer": "Firm two", "total": 10.0}}
+    assert app.decisions(request) == {1: {"customer": "Firm two", "total": 10.0}}
 
     page.get_by_role("button", name="Save and continue").click()
     expect(entry).not_to_contain_text("typed")
@@ -281,19 +278,19 @@ def test_unsaved_changes_to_an_item_are_kept_in_the_page(app: LocalApp, page: Pa
     expect(page.get_by_role("dialog")).not_to_contain_text("typed")
     confirm(page, "Submit")
     expect(accepted(page)).to_be_visible()
-    assert [each and each["total"] for each in app.value(request, list[Any])] == [99.0, 10.0, None, None]
+    assert [each and each.total for each in request.wait()] == [99.0, 10.0, None, None]
 
 
 def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> None:
-    request = ask(app, INVOICES, Invoice, initial=INVOICES, is_validated=True)
-    run(save_decisions(app.service, request, dict(enumerate(INVOICES))))
+    request = app.review(INVOICES, Invoice, initial=INVOICES, is_validated=True)
+    save_decisions(app, request, dict(enumerate(INVOICES)))
     app.open(page, request)
     ready(page)
     page.locator("#review-send").click()
     confirm(page, "Submit")
     expect(page.get_by_text("Your answer is waiting to be checked")).to_be_visible()
-    errors = (FieldError(field="value.1.total", reason="Too high."), FieldError(field="value.3", reason="Not ours."))
-    run(app.service.pending_answers(request).judge(0, errors))
+    errors = (("value.1.total", "Too high."), ("value.3", "Not ours."))
+    app.judge(request, 0, *errors)
     notice = page.get_by_role("alert")
     expect(notice).to_contain_text("Item 2, Total: Too high.")
     heading(page, 2, 4)
@@ -309,7 +306,7 @@ def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> 
 
 
 def test_a_closed_review_shows_the_decisions(app: LocalApp, page: Page) -> None:
-    request = ask(app, texts(250), initial=[True] * 250)
+    request = app.review(texts(250), initial=[True] * 250)
     app.answer(request, [number % 5 != 0 for number in range(250)])
     app.open(page, request)
 
@@ -321,9 +318,9 @@ def test_a_closed_review_shows_the_decisions(app: LocalApp, page: Page) -> None:
 
 
 def test_every_page_of_a_review_is_accessible(app: LocalApp, page: Page) -> None:
-    choices = ask(app, texts(120), Label, initial=["good"] * 120, name="choices")
-    records = ask(app, INVOICES, Invoice, initial=INVOICES, name="records", allow_partial=True)
-    closed = ask(app, texts(120), name="closed")
+    choices = app.review(texts(120), Label, initial=["good"] * 120, name="choices")
+    records = app.review(INVOICES, Invoice, initial=INVOICES, name="records", allow_partial=True)
+    closed = app.review(texts(120), name="closed")
     app.answer(closed, [True] * 120)
     for request in (choices, records):
         app.open(page, request)

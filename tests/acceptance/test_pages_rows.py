@@ -8,8 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect
 
 from tests.support.browser import Watched, accepted, hold, send, wait_until_held, watched_page
-from tests.support.questions import create_review
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
 
@@ -64,7 +63,7 @@ def test_sending_waits_until_a_row_is_removed(app: LocalApp, page: Page) -> None
     let_go(page, held)
 
     expect(accepted(page)).to_be_visible()
-    assert app.value(request, Tour) == Tour(3, [Stop("Bath", 10), Stop("York", 30)])
+    assert request.wait() == Tour(3, [Stop("Bath", 10), Stop("York", 30)])
 
 
 def test_typing_while_a_row_is_added(app: LocalApp, page: Page) -> None:
@@ -122,7 +121,7 @@ def test_enter_in_a_field_does_nothing(has_script: bool, app: LocalApp, browser:
 
 
 def test_rows_in_a_review(app: LocalApp, page: Page) -> None:
-    request = run(create_review(app.service, ["one", "two"], list[int]))
+    request = app.review(["one", "two"], list[int])
     app.open(page, request)
     expect(page.locator(".review-saved")).to_have_text("All saved")
     held = hold(page, EDITS)
@@ -138,4 +137,4 @@ def test_rows_in_a_review(app: LocalApp, page: Page) -> None:
     press(page, "Save and continue")
     expect(page.locator("#review-decided")).to_have_text("1")
     expect(page.locator(".review-saved")).to_have_text("All saved")
-    assert dict(run(app.service.progress.review_state(request.request_id)).decided) == {0: [4, 5]}
+    assert app.decisions(request) == {0: [4, 5]}

@@ -13,11 +13,10 @@ from flyte.io import File
 from playwright.sync_api import Page, expect
 from pydantic import BaseModel, Field
 
-from flyteplugins.hitl._storage.records import Request
-from flyteplugins.hitl._types import Upload
+from flyteplugins.hitl import Upload
 from tests.support.browser import Watched, accepted, accessibility_faults, check_accessible, hold, send, wait_until_held
 from tests.support.files import PDF, PNG, sample_bytes
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
 
@@ -58,13 +57,6 @@ def files(tmp_path: Path) -> Callable[..., Path]:
     return put
 
 
-def value_of(app: LocalApp, request: Request) -> Any:
-    """Returns the stored answer."""
-    response = app.outcome(request)
-    assert response is not None
-    return run(app.service.value(request, response))
-
-
 def choose(page: Page, name: str, *paths: Path) -> None:
     page.locator(f"[id='{name}']").set_input_files(list(paths))
 
@@ -90,9 +82,9 @@ def test_choose_files(app: LocalApp, page: Page, files: Callable[..., Path]) -> 
 
     expect(accepted(page)).to_be_visible()
     expect(page.get_by_role("link", name="Download scan 年.pdf")).to_be_visible()
-    value = value_of(app, request)
-    assert Path(value["scan"]["path"]).read_bytes() == PDF + sample_bytes(50_000)
-    assert sorted(each["name"] for each in value["photos"]) == ["one.png", "two.png"]
+    value = request.wait()
+    assert Path(value.scan.path).read_bytes() == PDF + sample_bytes(50_000)
+    assert sorted(each.name for each in value.photos) == ["one.png", "two.png"]
     with page.expect_download() as download:
         page.get_by_role("link", name="Download scan 年.pdf").click()
     assert download.value.path().read_bytes() == PDF + sample_bytes(50_000)
@@ -116,7 +108,7 @@ def test_progress_and_cancellation(app: LocalApp, page: Page, files: Callable[..
     send(page)
 
     expect(accepted(page)).to_be_visible()
-    assert [each["name"] for each in value_of(app, request)] == ["kept.txt"]
+    assert [each.name for each in request.wait()] == ["kept.txt"]
 
 
 def transfer(page: Page, name: str, media_type: str, content: bytes) -> Any:
@@ -144,7 +136,7 @@ def test_drop_a_file(app: LocalApp, page: Page) -> None:
     expect(ready(page, "value.scan")).to_contain_text("a.pdf")
     send(page)
     expect(accepted(page)).to_be_visible()
-    assert Path(value_of(app, request)["scan"]["path"]).read_bytes() == PDF
+    assert Path(request.wait().scan.path).read_bytes() == PDF
 
 
 def test_paste_an_image(app: LocalApp, page: Page) -> None:
@@ -157,7 +149,7 @@ def test_paste_an_image(app: LocalApp, page: Page) -> None:
     expect(ready(page, "value")).to_contain_text("image.png")
     send(page)
     expect(accepted(page)).to_be_visible()
-    assert value_of(app, request)["name"] == "image.png"
+    assert request.wait().name == "image.png"
 
 
 @pytest.mark.parametrize(
@@ -226,7 +218,7 @@ def test_files_survive_new_rows_and_errors(app: LocalApp, page: Page, files: Cal
     page.locator("#comment").fill("")
     send(page)
     expect(accepted(page)).to_be_visible()
-    assert [each["scan"]["name"] for each in value_of(app, request)] == ["first.pdf", "second.pdf"]
+    assert [each.scan.name for each in request.wait()] == ["first.pdf", "second.pdf"]
 
 
 def test_upload_without_javascript(app: LocalApp, no_js_page: Page, files: Callable[..., Path]) -> None:
@@ -244,9 +236,9 @@ def test_upload_without_javascript(app: LocalApp, no_js_page: Page, files: Calla
     send(no_js_page)
 
     expect(accepted(no_js_page)).to_be_visible()
-    value = value_of(app, request)
-    assert Path(value["scan"]["path"]).read_bytes() == PDF
-    assert [each["name"] for each in value["photos"]] == ["three.png"]
+    value = request.wait()
+    assert Path(value.scan.path).read_bytes() == PDF
+    assert [each.name for each in value.photos] == ["three.png"]
 
 
 def test_file_fields_are_accessible(app: LocalApp, page: Page, files: Callable[..., Path]) -> None:

@@ -5,54 +5,46 @@ from __future__ import annotations
 import asyncio
 import re
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 from playwright.sync_api import Locator, Page, expect
-from pydantic import JsonValue
 
-from flyteplugins.hitl._events.answers import errors_of
-from flyteplugins.hitl._events.waiter import Waiter
-from flyteplugins.hitl._storage.records import Request, Response
-from flyteplugins.hitl.errors import FieldError, Invalid
+import flyteplugins.hitl as hitl
+from flyteplugins.hitl.errors import Invalid
 from tests.support.browser import accepted, add_comment, check_accessible, send
-from tests.support.questions import submit_for_validation
-from tests.support.sites import LocalApp, run
+from tests.support.sites import LocalApp, Question
 
 pytestmark = pytest.mark.slow
-
-
-def at_most_forty(hours: int) -> None:
-    if hours > 40:
-        raise Invalid(f"There are 40 hours left, and {hours} are more.")
 
 
 class Validator:
     """Validates hours, but only returns once a test allows it."""
 
     def __init__(self, *, is_open: bool = True) -> None:
-        self.calls: list[JsonValue] = []
+        self.calls: list[int] = []
         self.started = threading.Event()
         self.may_finish = threading.Event()
         if is_open:
             self.may_finish.set()
 
-    async def __call__(self, answer: Response) -> Sequence[FieldError]:
-        self.calls.append(answer.value)
+    async def __call__(self, hours: int) -> None:
+        self.calls.append(hours)
         self.started.set()
         await asyncio.to_thread(self.may_finish.wait, 20)
-        return await errors_of(at_most_forty, answer.value)
+        if hours > 40:
+            raise Invalid(f"There are 40 hours left, and {hours} are more.")
 
 
 @contextmanager
-def running_workflow(app: LocalApp, request: Request, validator: Validator) -> Iterator[Future[Response]]:
+def running_workflow(request: Question) -> Iterator[Future[hitl.Outcome[int]]]:
     """Waits for an answer in a thread. At the end of the block, cancels the wait."""
-    started: Future[asyncio.Task[Response]] = Future()
+    started: Future[asyncio.Task[hitl.Outcome[int]]] = Future()
 
-    async def wait() -> Response:
-        task = asyncio.create_task(Waiter(app.service).outcome(request, 0.05, validator))
+    async def wait() -> hitl.Outcome[int]:
+        task = asyncio.create_task(request.event.response.aio())
         started.set_result(task)
         return await task
 
@@ -66,11 +58,13 @@ def running_workflow(app: LocalApp, request: Request, validator: Validator) -> I
                 task.get_loop().call_soon_threadsafe(task.cancel)
 
 
-def ask(app: LocalApp) -> Request:
-    return app.ask(int, name="gpu_hours", prompt="How many **GPU hours**?", is_validated=True)
+def ask(app: LocalApp, validator: Validator) -> Question:
+    return app.ask(
+        int, name="gpu_hours", prompt="How many **GPU hours**?", validate=validator, poll_interval_seconds=0.05
+    )
 
 
-def answer(app: LocalApp, page: Page, request: Request, hours: str, comment: str = "") -> None:
+def answer(app: LocalApp, page: Page, request: Question, hours: str, comment: str = "") -> None:
     app.open(page, request)
     page.locator("#value").fill(hours)
     if comment:
@@ -83,8 +77,9 @@ def state(page: Page) -> Locator:
 
 
 def test_the_page_shows_when_the_workflow_accepts(app: LocalApp, page: Page) -> None:
-    request, validator = ask(app), Validator(is_open=False)
-    with running_workflow(app, request, validator) as workflow:
+    validator = Validator(is_open=False)
+    request = ask(app, validator)
+    with running_workflow(request) as workflow:
         answer(app, page, request, "12", "as agreed")
         assert validator.started.wait(20)
         expect(state(page)).to_contain_text("Your answer is being checked")
@@ -103,8 +98,9 @@ def test_the_page_shows_when_the_workflow_accepts_without_javascript(app: LocalA
 
 
 def test_a_rejected_answer_can_be_corrected(app: LocalApp, page: Page) -> None:
-    request, validator = ask(app), Validator(is_open=False)
-    with running_workflow(app, request, validator) as workflow:
+    validator = Validator(is_open=False)
+    request = ask(app, validator)
+    with running_workflow(request) as workflow:
         answer(app, page, request, "41", "as agreed")
         assert validator.started.wait(20)
         expect(state(page)).to_be_visible()
@@ -125,27 +121,28 @@ def test_a_rejected_answer_can_be_corrected(app: LocalApp, page: Page) -> None:
 
 
 def test_answer_while_the_workflow_is_down(app: LocalApp, page: Page) -> None:
-    request = ask(app)
+    request = ask(app, Validator())
     answer(app, page, request, "12")
     expect(state(page)).to_contain_text("Your answer is waiting to be checked")
     expect(state(page)).to_contain_text("once it’s running again")
     assert app.is_open(request)
 
-    with running_workflow(app, request, Validator()) as workflow:
+    with running_workflow(request) as workflow:
         expect(accepted(page)).to_be_visible()
         assert workflow.result(20).value == 12
 
 
 def test_the_page_shows_that_another_answer_was_accepted(app: LocalApp, page: Page) -> None:
-    request, validator = ask(app), Validator()
-    run(submit_for_validation(app.service, request, "7", responder="Ada"))
+    validator = Validator()
+    request = ask(app, validator)
+    app.answer(request, "7", responder="Ada")
     app.open(page, request)
     expect(page.get_by_text("still checking an answer from Ada")).to_be_visible()
     page.locator("#value").fill("12")
     send(page)
     expect(state(page)).to_contain_text("12")
 
-    with running_workflow(app, request, validator) as workflow:
+    with running_workflow(request) as workflow:
         assert workflow.result(20).value == 7
 
     expect(page.get_by_role("alert")).to_contain_text("Your answer wasn’t accepted.")
@@ -157,17 +154,18 @@ def test_the_page_shows_that_another_answer_was_accepted(app: LocalApp, page: Pa
 
 
 def test_pages_during_validation_are_accessible(app: LocalApp, page: Page) -> None:
-    request, validator = ask(app), Validator(is_open=False)
+    validator = Validator(is_open=False)
+    request = ask(app, validator)
     answer(app, page, request, "41", "As agreed\non Monday")
     expect(state(page)).to_contain_text("Your answer is waiting to be checked")
     check_accessible(page)
-    with running_workflow(app, request, validator):
+    with running_workflow(request):
         expect(state(page)).to_contain_text("is being checked")
         check_accessible(page)
         validator.may_finish.set()
         expect(page.locator("#value")).to_have_value("41")
         check_accessible(page)
-    run(submit_for_validation(app.service, request, "7", responder="Ada"))
+    app.answer(request, "7", responder="Ada")
     app.open(page, request)
     check_accessible(page)
     app.clock.advance(3601)

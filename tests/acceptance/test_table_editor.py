@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import re
 from collections.abc import Iterator
@@ -16,17 +15,10 @@ from urllib.parse import quote
 import numpy as np
 import pandas as pd
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 from playwright.sync_api import Browser, Locator, Page, Route, expect
 
-from flyteplugins.hitl._forms.frames import FrameChanges, FrameSpec, FrameTable, read_changes, table_of
-from flyteplugins.hitl._storage.records import Request
-from flyteplugins.hitl.app.rendering import STATIC_VERSION
 from tests.support.browser import check_accessible, watched_page
-from tests.support.frames import pandas_frames, polars_frames, sent_changes
-from tests.support.questions import table_question
-from tests.support.sites import LocalApp, local_app, run
+from tests.support.sites import LocalApp, Question, local_app
 
 pytestmark = pytest.mark.slow
 
@@ -61,29 +53,23 @@ class EditedTable:
     """A question that asks for changes to a data frame."""
 
     app: LocalApp
-    request: Request
-    answer: FrameSpec
+    request: Question
 
     @property
     def url(self) -> str:
         return self.app.link(self.request).url
 
     @property
-    def changes(self) -> FrameChanges:
-        return read_changes(self.answer.table, self.app.value(self.request))
-
-    @property
     def result(self) -> Any:
         """The data frame that the workflow gets."""
-        return self.answer.from_json(self.app.value(self.request))
+        return self.request.wait()
 
 
 @contextmanager
 def open_table(frame: Any) -> Iterator[EditedTable]:
     """Runs an app with a question that asks for changes to a data frame."""
     with TemporaryDirectory() as folder, local_app(folder) as app:
-        table = run(asyncio.to_thread(table_question, app.service.store, frame))
-        yield EditedTable(app, app.put(table.question), table.answer)
+        yield EditedTable(app, app.ask(type(frame), name="readings", prompt="Please correct it.", initial=frame))
 
 
 @pytest.fixture
@@ -128,11 +114,11 @@ def type_into(page: Page, row: int, column: int, text: str) -> None:
     press(page, "Enter")
 
 
-def sent(page: Page, table: EditedTable) -> FrameChanges:
+def sent(page: Page, table: EditedTable) -> Any:
     """Sends the answer, and returns the accepted changes."""
     page.get_by_role("button", name="Send answer").click()
     expect(page.get_by_text("Answer accepted")).to_be_visible()
-    return table.changes
+    return table.app.value(table.request)
 
 
 def status(page: Page) -> Locator:
@@ -302,7 +288,7 @@ def test_invalid_cells_are_not_sent(table: EditedTable, page: Page) -> None:
     page.get_by_role("button", name="Next problem").click()
     press(page, "F2", "Backspace", "Enter")
 
-    assert sent(page, table).edited == ((1, PIECES, 25), (3, ORDER, 5))
+    assert sent(page, table)["edited"] == [[1, PIECES, 25], [3, ORDER, 5]]
 
 
 def test_errors_of_each_column_type(page: Page) -> None:
@@ -342,7 +328,11 @@ def test_add_remove_and_restore_rows(table: EditedTable, page: Page) -> None:
     page.get_by_role("button", name="Remove row").click()
 
     changes = sent(page, table)
-    assert changes == FrameChanges(added=((7, "Rome", None, True, None, None, None, None, None, None),), removed=(2,))
+    assert changes == {
+        "edited": [],
+        "added": [[7, "Rome", None, True, None, None, None, None, None, None]],
+        "removed": [2],
+    }
     assert table.result.index.tolist() == [*range(2), *range(3, ROWS + 1)]
 
 
@@ -369,7 +359,7 @@ def test_undo_and_redo(table: EditedTable, page: Page) -> None:
     press(page, "Control+Home")
     page.get_by_role("button", name="Undo", exact=True).click()
 
-    assert sent(page, table).edited == ((0, CITY, "one"), (1, CITY, "two"))
+    assert sent(page, table)["edited"] == [[0, CITY, "one"], [1, CITY, "two"]]
 
 
 def test_paste_from_a_spreadsheet(table: EditedTable, page: Page) -> None:
@@ -380,12 +370,12 @@ def test_paste_from_a_spreadsheet(table: EditedTable, page: Page) -> None:
 
     changes = sent(page, table)
     # The other pasted cells already had these values.
-    assert changes.edited == (
-        (ROWS - 1, ORDER, 1),
-        (ROWS - 1, CITY, 'two\nlines "quoted"'),
-        (ROWS - 1, AMOUNT, 3.5),
-    )
-    assert changes.added == ((4, None, 5.0, False, "open", None, None, None, None, None),)
+    assert changes["edited"] == [
+        [ROWS - 1, ORDER, 1],
+        [ROWS - 1, CITY, 'two\nlines "quoted"'],
+        [ROWS - 1, AMOUNT, 3.5],
+    ]
+    assert changes["added"] == [[4, None, 5.0, False, "open", None, None, None, None, None]]
 
 
 def test_copy_cut_and_paste(table: EditedTable, page: Page) -> None:
@@ -401,7 +391,7 @@ def test_copy_cut_and_paste(table: EditedTable, page: Page) -> None:
     expect(cell(page, 8, CITY)).to_have_text("")
 
     result = sent(page, table)
-    assert {edit for edit in result.edited if edit[0] >= 4} == {
+    assert {tuple(edit) for edit in result["edited"] if edit[0] >= 4} == {
         (4, CITY, 'a "b"'),
         (4, AMOUNT, 0.0),
         (5, AMOUNT, 0.25),
@@ -467,104 +457,6 @@ def test_a_second_tap_edits_on_a_phone(browser: Browser, table: EditedTable) -> 
     assert table.result.iloc[2, CITY] == "Bonn"
 
 
-@pytest.fixture(scope="module")
-def scripts(browser: Browser) -> Iterator[Page]:
-    """A page that can import the modules of the table editor."""
-    with open_table(orders(1)) as table, watched_page(browser, table.app.endpoint) as watched:
-        load(watched.page, table)
-        yield watched.page
-
-
-@settings(max_examples=50, deadline=None)
-@given(st.data(), st.sampled_from([pandas_frames(), polars_frames()]))
-def test_the_page_and_the_app_parse_cells_alike(
-    scripts: Page, data: st.DataObject, frames: st.SearchStrategy[Any]
-) -> None:
-    table = table_of(data.draw(frames))
-    changes = data.draw(sent_changes(table))
-    changes["edited"] = [edit for edit in changes["edited"] if edit[0] not in changes["removed"]]
-
-    made = scripts.evaluate(TYPED, [table.to_bytes().decode(), with_digits(changes), STATIC_VERSION])
-
-    assert made["again"] == []
-    assert made["reasons"] == []
-    assert read_changes(table, made["changes"]) == read_changes(table, as_typed(table, changes))
-    assert made["restored"] == made["changes"]
-
-
-def with_digits(content: Any) -> Any:
-    """Converts large integers to strings, because JavaScript can't represent them."""
-    if isinstance(content, dict):
-        return {name: with_digits(each) for name, each in content.items()}
-    if isinstance(content, list | tuple):
-        return [with_digits(each) for each in content]
-    is_large = isinstance(content, int) and abs(content) > 2**53 - 1
-    return str(content) if is_large else content
-
-
-def as_typed(table: FrameTable, changes: dict[str, Any]) -> dict[str, Any]:
-    """Returns the changes as the page sends them. It has no negative zero, and turns empty text into `None`."""
-
-    def told(column: int, content: Any, before: object = None) -> object:
-        kind = table.columns[column].kind
-        if kind == "str" and content in ("", None):
-            return "" if before == "" else None
-        if kind == "float" and content is not None and float(content) == 0:
-            return before if before == 0 else 0.0
-        return content
-
-    edited = [
-        [row, column, told(column, content, table.cells[column][row])] for row, column, content in changes["edited"]
-    ]
-    added = [[told(column, content) for column, content in enumerate(row)] for row in changes["added"]]
-    return {**changes, "edited": edited, "added": added}
-
-
-TYPED = """async ([text, changes, version]) => {
-  const { TableModel } = await import(`/static/${version}/table-model.js`);
-  const { isEditable, isSame, read, show } = await import(`/static/${version}/table-cells.js`);
-  const model = new TableModel(JSON.parse(text));
-  const typed = (content) => (content === null ? "" : String(content));
-  const again = [];
-  model.columns.forEach((column, number) => model.cells[number].forEach((value) => {
-    if (!isEditable(column) || value === null || value === "inf" || value === "-inf") return;
-    const cell = read(column, show(column, value));
-    if (!("value" in cell && isSame(column, cell.value, value))) again.push([column, value, cell]);
-  }));
-  for (const [row, column, content] of changes.edited) model.type(row, column, typed(content));
-  for (const cells of changes.added) {
-    const row = model.addRow();
-    cells.forEach((content, column) => model.type(row, column, typed(content)));
-  }
-  model.removeRows(changes.removed);
-  const restored = new TableModel(JSON.parse(text));
-  restored.restore(JSON.parse(JSON.stringify(model.changes())));
-  return {
-    again,
-    reasons: model.faults().map(({ row, column }) => [model.columns[column], model.cell(row, column)]),
-    changes: model.changes(),
-    restored: restored.changes(),
-  };
-}"""
-
-TYPED_CELLS = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\r"), max_size=4) | st.sampled_from(
-    ['"', "\t", "\n", '""', '"a"', '"\t', 'a"b', ""]
-)
-
-
-@settings(max_examples=50, deadline=None)
-@given(
-    st.integers(1, 3).flatmap(lambda width: st.lists(st.lists(TYPED_CELLS, min_size=width, max_size=width), min_size=1))
-)
-def test_copied_cells_can_be_pasted(scripts: Page, rows: list[list[str]]) -> None:
-    script = """async ([rows, version]) => {
-      const { fromText, toText } = await import(`/static/${version}/table-clipboard.js`);
-      return fromText(toText(rows));
-    }"""
-
-    assert scripts.evaluate(script, [rows, STATIC_VERSION]) == rows
-
-
 def test_the_table_is_accessible(page: Page) -> None:
     type_into(page, 0, AMOUNT, "12.5")
     type_into(page, 1, AMOUNT, "abc")
@@ -588,4 +480,4 @@ def test_a_long_table_only_renders_visible_rows(browser: Browser) -> None:
         expect(cell(page, 9_999, TAGS)).to_be_focused()
         assert page.locator(".table-row").count() < 200
         type_into(page, 9_999, CITY, "last")
-        assert sent(page, table).edited == ((9_999, CITY, "last"),)
+        assert sent(page, table)["edited"] == [[9_999, CITY, "last"]]

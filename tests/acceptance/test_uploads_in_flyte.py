@@ -11,9 +11,7 @@ import httpx
 import pytest
 from flyte.io import File
 
-from tests.support.apps import running_app
 from tests.support.files import sample_bytes, upload_file
-from tests.support.questions import question
 from tests.support.scripts import SCRIPTS, running_script
 from tests.support.sites import Site, running_site
 from tests.support.stores import RunningStore
@@ -79,34 +77,29 @@ def test_large_uploads_use_little_memory(way: str, site: Site, tmp_path: Path) -
     expected = hashlib.sha256()
     for block in large():
         expected.update(block)
-    link = site.ask(question(File))
-    with running_app(site.store, tmp_path) as app:
-        pid = app.process.pid
-        assert pid is not None
-        query: dict[str, Any] = {"token": link.token, "request_id": link.request.request_id}
-        # The first request imports modules.
-        httpx.post(f"{app.url}/upload/{link.request.request_id}", params=query, content=b"x").raise_for_status()
-        before = most_memory(pid)
-        client = httpx.Client(base_url=app.url, timeout=120)
-        if way == "raw":
-            other = Site(url=app.url, store=site.store, service=site.service, log=site.log, client=client)
-            reply = upload_file(other, link, large())
-            assert reply.json()["sha256"] == expected.hexdigest()
-            upload_id = reply.json()["upload"]
-            with client.stream("GET", f"/upload/{link.request.request_id}/{upload_id}", params=query) as download:
-                received = hashlib.sha256()
-                for chunk in download.iter_bytes():
-                    received.update(chunk)
-            assert received.hexdigest() == expected.hexdigest()
-        else:
-            file = tmp_path / "large.bin"
-            with file.open("wb") as opened:
-                opened.writelines(large())
-            with file.open("rb") as opened:
-                reply = client.post("/submit", params=query, data=query, files={"value": ("large.bin", opened)})
-            assert reply.status_code == 303
-            outcome = site.outcome(link)
-            assert outcome is not None
-            assert isinstance(outcome.value, dict)
-            assert outcome.value["sha256"] == expected.hexdigest()
-        assert most_memory(pid) - before < MEMORY_BYTES
+    link = site.ask(File)
+    query: dict[str, Any] = {"token": link.token, "request_id": link.request_id}
+    # The first request imports modules.
+    httpx.post(f"{site.url}/upload/{link.request_id}", params=query, content=b"x").raise_for_status()
+    before = most_memory(site.pid)
+    if way == "raw":
+        reply = upload_file(site, link, large())
+        assert reply.json()["sha256"] == expected.hexdigest()
+        upload_id = reply.json()["upload"]
+        with site.client.stream("GET", f"/upload/{link.request_id}/{upload_id}", params=query) as download:
+            received = hashlib.sha256()
+            for chunk in download.iter_bytes():
+                received.update(chunk)
+        assert received.hexdigest() == expected.hexdigest()
+    else:
+        file = tmp_path / "large.bin"
+        with file.open("wb") as opened:
+            opened.writelines(large())
+        with file.open("rb") as opened:
+            reply = site.client.post("/submit", params=query, data=query, files={"value": ("large.bin", opened)})
+        assert reply.status_code == 303
+        outcome = site.outcome(link)
+        assert outcome is not None
+        assert isinstance(outcome.value, dict)
+        assert outcome.value["sha256"] == expected.hexdigest()
+    assert most_memory(site.pid) - before < MEMORY_BYTES

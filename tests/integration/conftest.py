@@ -6,8 +6,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._storage.store import Store
 from tests.support.proxies import fault_proxy
 from tests.support.sites import MAX_BODY_BYTES, FaultySite, Site, running_site
 from tests.support.stores import RunningStore, use_env
@@ -27,12 +25,10 @@ def broken_site(s3_server: RunningStore, tmp_path_factory: pytest.TempPathFactor
     """An app whose store can fail, shared by the tests of a module."""
     folder = tmp_path_factory.mktemp("broken")
     url = s3_server.fresh()
-    with use_env(s3_server.environment):
-        direct = Service(Store.at(url))
     with (
         fault_proxy(s3_server.port) as proxy,
-        use_env(proxy.environment(s3_server)),
-        running_site(url, folder, service=direct) as site,
+        use_env(s3_server.environment),
+        running_site(url, folder, environment=proxy.environment(s3_server)) as site,
     ):
         yield FaultySite(site, proxy)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import shutil
 import subprocess
@@ -12,14 +11,13 @@ from urllib.parse import urljoin
 
 import pytest
 
-from flyteplugins.hitl._types import Channel
+from flyteplugins.hitl import Channel
 from tests.support.pages import parse_page, parse_problem
-from tests.support.questions import question
 from tests.support.sites import Site, expired_question, snapshot
 
 
 def test_form_answer_is_accepted_and_confirmed(site: Site) -> None:
-    link = site.ask(question(bool, prompt="Ship **it**?"))
+    link = site.ask(bool, prompt="Ship **it**?")
     form = parse_page(site.client.get(link.form_url))
     assert "Ship it?" in form.text
     assert form.find("strong")
@@ -40,8 +38,8 @@ def test_form_answer_is_accepted_and_confirmed(site: Site) -> None:
 
 
 def test_multipart_form_is_accepted(site: Site) -> None:
-    link = site.ask(question(str))
-    parts = {"request_id": link.request.request_id, "token": link.token, "value": "żółć"}
+    link = site.ask(str)
+    parts = {"request_id": link.request_id, "token": link.token, "value": "żółć"}
     reply = site.client.post("/submit", files={name: (None, text) for name, text in parts.items()})
     assert reply.status_code == 303
     outcome = site.outcome(link)
@@ -50,13 +48,13 @@ def test_multipart_form_is_accepted(site: Site) -> None:
 
 
 def test_json_call_returns_the_accepted_answer(site: Site) -> None:
-    link = site.ask(question(int))
+    link = site.ask(int)
     reply = site.send_json(link, 2**70, comment="big")
     assert reply.status_code == 200
     accepted = reply.json()
     assert accepted.pop("message")
     assert accepted == {
-        "request_id": link.request.request_id,
+        "request_id": link.request_id,
         "status": "completed",
         "value": 2**70,
         "data_type": "int",
@@ -67,12 +65,12 @@ def test_json_call_returns_the_accepted_answer(site: Site) -> None:
 
 
 def test_status_of_open_and_closed_questions(site: Site) -> None:
-    link = site.ask(question(int, name="how many"))
-    address = f"/status/{link.request.request_id}"
+    link = site.ask(int, name="how many")
+    address = f"/status/{link.request_id}"
     by_token = site.client.get(address, params={"token": link.token}).json()
     assert (by_token["status"], by_token["outcome"], by_token["name"]) == ("pending", None, "how many")
     site.answer(link, "7", comment="lucky", responder="Ada")
-    closed = site.client.get(address, params={"response_path": link.request.response_path}).json()
+    closed = site.client.get(address, params={"response_path": link.response_path}).json()
     assert closed["status"] == "completed"
     outcome = closed["outcome"]
     assert (outcome["value"], outcome["comment"], outcome["responder"], outcome["channel"]) == (
@@ -106,8 +104,8 @@ def test_documented_curl_command_works(site: Site, tmp_path: Path) -> None:
     link = site.ask()
     command = (
         DOCUMENTED_CALL.replace("https://<hitl-app-endpoint>", site.url)
-        .replace("<request_id>", link.request.request_id)
-        .replace("<response_path>", link.request.response_path)
+        .replace("<request_id>", link.request_id)
+        .replace("<response_path>", link.response_path)
     )
     assert json.loads(run_in_shell(command, tmp_path))["status"] == "completed"
     outcome = site.outcome(link)
@@ -117,8 +115,8 @@ def test_documented_curl_command_works(site: Site, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("data_type", [int, float, str, bool])
 def test_curl_command_of_the_report_works(site: Site, data_type: type[Any], tmp_path: Path) -> None:
-    link = site.ask(question(data_type, prompt='What\'s "it" $(touch here) `touch here`?'))
-    assert json.loads(run_in_shell(link.curl, tmp_path))["status"] == "completed"
+    link = site.ask(data_type, prompt='What\'s "it" $(touch here) `touch here`?')
+    assert json.loads(run_in_shell(link.event.curl, tmp_path))["status"] == "completed"
     assert list(tmp_path.iterdir()) == []
     assert site.outcome(link) is not None
 
@@ -135,7 +133,7 @@ WRONG_VALUES: list[tuple[type[Any], str]] = [
 
 @pytest.mark.parametrize(("data_type", "value"), WRONG_VALUES, ids=lambda value: str(value)[:20])
 def test_invalid_value_comes_back_with_the_reason(site: Site, data_type: type[Any], value: str) -> None:
-    link = site.ask(question(data_type))
+    link = site.ask(data_type)
     before = snapshot(site)
     reply = site.send_form(link, value, comment="a <b>comment</b>", idempotency_key="kept")
     problem = parse_problem(site.send_json(link, value), 422)
@@ -161,7 +159,7 @@ def valid(data_type: type[Any]) -> dict[str, str]:
 
 
 def test_wrong_data_type_is_rejected(site: Site) -> None:
-    link = site.ask(question(int))
+    link = site.ask(int)
     for reply in (site.send_form(link, "1", data_type="str"), site.send_json(link, 1, data_type="<b>str</b>")):
         assert reply.status_code == 422
     problem = parse_problem(site.send_json(link, "1", data_type="str"), 422)
@@ -187,7 +185,7 @@ def test_wrong_data_type_is_rejected(site: Site) -> None:
 )
 def test_invalid_field_is_named(site: Site, change: dict[str, Any], field: str) -> None:
     link = site.ask()
-    body = {"request_id": link.request.request_id, "response_path": link.request.response_path, "value": "true"}
+    body = {"request_id": link.request_id, "response_path": link.response_path, "value": "true"}
     content = {name: value for name, value in (body | change).items() if value is not None}
     problem = parse_problem(site.client.post("/submit/json", json=content), 422)
     assert [error["field"] for error in problem["errors"]] == [field]
@@ -195,8 +193,10 @@ def test_invalid_field_is_named(site: Site, change: dict[str, Any], field: str) 
 
 
 def test_second_answer_gets_the_first_outcome(site: Site) -> None:
-    link = site.ask(question(str))
-    given = site.answer(link, "the first", comment="quick", responder="Ada")
+    link = site.ask(str)
+    site.answer(link, "the first", comment="quick", responder="Ada")
+    given = site.outcome(link)
+    assert given is not None
     reply = site.send_form(link, "the <b>second</b>")
     problem = parse_problem(site.send_json(link, "the third"), 409)
     assert reply.status_code == 409
@@ -217,7 +217,7 @@ def test_second_answer_gets_the_first_outcome(site: Site) -> None:
 
 def test_answer_to_a_canceled_question_gets_the_reason(site: Site) -> None:
     link = site.ask()
-    asyncio.run(site.service.cancel(link.request, "not needed <i>now</i>"))
+    link.cancel("not needed <i>now</i>")
     reply = site.send_form(link, "true")
     problem = parse_problem(site.send_json(link, "true"), 409)
     assert reply.status_code == 409
@@ -240,7 +240,7 @@ def test_answer_after_the_deadline_is_rejected(site: Site) -> None:
 
 
 def test_page_shows_the_fallback_after_the_deadline(site: Site) -> None:
-    link = expired_question(site, content=question(int, on_timeout=41))
+    link = expired_question(site, int, on_timeout=41)
     assert site.send_form(link, "7").status_code == 410
     page = parse_page(site.client.get(link.form_url))
     assert "41" in page.text

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 import httpx
 import pytest
 
 from flyteplugins.hitl import show
-from flyteplugins.hitl._events.links import FormLink
-from tests.support.files import GIF, HTML, MP4, PDF, SVG, png, save_attachments, wav, with_attachments
+from tests.support.files import GIF, HTML, MP4, PDF, SVG, png, wav
 from tests.support.pages import parse_page
-from tests.support.questions import question
-from tests.support.sites import Site
+from tests.support.records import change_question
+from tests.support.sites import Question, Site
 from tests.support.stores import open_store
 
 pytestmark = pytest.mark.slow
@@ -21,21 +19,31 @@ pytestmark = pytest.mark.slow
 CONTENT = bytes(range(256)) * 10_000
 
 
-def asked(site: Site, *things: Any) -> FormLink:
+def asked(site: Site, *things: Any) -> Question:
     """Asks a question with attachments."""
-    return site.ask(with_attachments(question(), asyncio.run(save_attachments(site.service, *things))))
+    return site.ask(show=list(things))
+
+
+def forged(site: Site, content: bytes, kind: str = "", **file: str) -> Question:
+    """Asks with an attachment, and changes its record as another program might."""
+    link = site.ask(show=[content])
+    (attachment,) = site.record(link)["question"]["show"]
+    attachment["kind"] = kind or attachment["kind"]
+    attachment["files"][0].update(file)
+    change_question(site.store, link.request_id, show=[attachment])
+    return link
 
 
 def get(
-    site: Site, link: FormLink, number: object = 0, *, token: str | None = None, file: object = None, **headers: str
+    site: Site, link: Question, number: object = 0, *, token: str | None = None, file: object = None, **headers: str
 ) -> httpx.Response:
     parameters = {"token": link.token if token is None else token, **({} if file is None else {"file": str(file)})}
     sent = {name.replace("_", "-"): value for name, value in headers.items()}
-    return site.client.get(f"/attachment/{link.request.request_id}/{number}", params=parameters, headers=sent)
+    return site.client.get(f"/attachment/{link.request_id}/{number}", params=parameters, headers=sent)
 
 
-def digest_of(link: FormLink, number: int = 0) -> str:
-    return link.request.question.show[number].files[0].digest
+def digest_of(site: Site, link: Question, number: int = 0) -> str:
+    return str(site.record(link)["question"]["show"][number]["files"][0]["digest"])
 
 
 def test_download_returns_the_whole_file(site: Site) -> None:
@@ -78,7 +86,7 @@ def test_if_range_only_resumes_the_same_content(site: Site) -> None:
     link = asked(site, CONTENT)
     tag = get(site, link).headers["etag"]
 
-    assert tag == f'"{digest_of(link)}"'
+    assert tag == f'"{digest_of(site, link)}"'
     assert get(site, link, range="bytes=5-6", if_range=tag).status_code == 206
     assert get(site, link, range="bytes=5-6", if_range='"other"').status_code == 200
     assert get(site, link, range="bytes=5-6", if_range="Fri, 02 Jan 2026 00:00:00 GMT").content == CONTENT
@@ -86,7 +94,7 @@ def test_if_range_only_resumes_the_same_content(site: Site) -> None:
 
 def test_etag_avoids_another_download(site: Site) -> None:
     link = asked(site, CONTENT)
-    reply = get(site, link, if_none_match=f'"{digest_of(link)}"')
+    reply = get(site, link, if_none_match=f'"{digest_of(site, link)}"')
 
     assert (reply.status_code, reply.content) == (304, b"")
     assert get(site, link, if_none_match='"other"').status_code == 200
@@ -125,9 +133,7 @@ def test_browsers_can_only_download_other_files(thing: Any, site: Site) -> None:
 
 @pytest.mark.parametrize("claimed", ["text/html", "image/svg+xml; charset=utf-8", "application/xhtml+xml", "TEXT/HTML"])
 def test_dangerous_media_types_in_records_are_ignored(claimed: str, site: Site) -> None:
-    (attachment,) = asyncio.run(save_attachments(site.service, HTML))
-    file = attachment.files[0].model_copy(update={"media_type": claimed})
-    link = site.ask(with_attachments(question(), (attachment.model_copy(update={"files": (file,)}),)))
+    link = forged(site, HTML, media_type=claimed)
 
     assert get(site, link).headers["content-type"] == "application/octet-stream"
 
@@ -155,9 +161,7 @@ def test_files_are_sandboxed(thing: bytes, site: Site) -> None:
     ],
 )
 def test_file_names_cannot_break_headers(name: str, plain: str, encoded: str, site: Site) -> None:
-    (attachment,) = asyncio.run(save_attachments(site.service, PDF))
-    file = attachment.files[0].model_copy(update={"file_name": name})
-    link = site.ask(with_attachments(question(), (attachment.model_copy(update={"files": (file,)}),)))
+    link = forged(site, PDF, file_name=name)
     reply = get(site, link)
 
     assert reply.headers["content-disposition"] == f"inline; filename=\"{plain}\"; filename*=UTF-8''{encoded}"
@@ -201,8 +205,8 @@ def test_attachments_stay_available_after_the_answer(site: Site) -> None:
 def test_form_works_without_its_attachments(site: Site) -> None:
     link = asked(site, CONTENT, {"the key": "the value"})
     objects = open_store(site.store)
-    objects.delete(f"attachments/{digest_of(link)}")
-    preview = link.request.question.show[1].preview
+    objects.delete(f"attachments/{digest_of(site, link)}")
+    preview = site.record(link)["question"]["show"][1]["preview"]
     objects.delete(f"attachments/{preview}")
 
     reply = get(site, link, accept="application/json")
@@ -226,8 +230,7 @@ def test_long_page_only_links_to_further_attachments(site: Site) -> None:
 
 
 def test_unknown_kind_of_attachment_can_be_downloaded(site: Site) -> None:
-    (attachment,) = asyncio.run(save_attachments(site.service, PDF))
-    link = site.ask(with_attachments(question(), (attachment.model_copy(update={"kind": "../../form"}),)))
+    link = forged(site, PDF, kind="../../form")
 
     page = site.client.get(link.form_url)
 
@@ -236,9 +239,7 @@ def test_unknown_kind_of_attachment_can_be_downloaded(site: Site) -> None:
 
 
 def test_rejected_form_still_shows_attachments(site: Site) -> None:
-    (attachment,) = asyncio.run(save_attachments(site.service, show.Image(png(), name="plot")))
-    content = question(int, prompt="![the plot](attachment:plot)")
-    link = site.ask(with_attachments(content, (attachment,)))
+    link = site.ask(int, prompt="![the plot](attachment:plot)", show=show.Image(png(), name="plot"))
 
     page = site.send_form(link, "many")
 
@@ -248,8 +249,7 @@ def test_rejected_form_still_shows_attachments(site: Site) -> None:
 
 
 def test_addresses_that_a_page_loads_do_not_contain_the_token(site: Site) -> None:
-    (attachment,) = asyncio.run(save_attachments(site.service, show.Image(png(), name="plot")))
-    link = site.ask(with_attachments(question(int, prompt="![the plot](attachment:plot)"), (attachment,)))
+    link = site.ask(int, prompt="![the plot](attachment:plot)", show=show.Image(png(), name="plot"))
     page = parse_page(site.client.get(link.form_url))
     (live,) = (each for each in page.find("div") if each.get("id") == "live")
     loaded = [each["src"] or "" for each in page.find("img")] + [live["data-state"] or ""]
@@ -259,9 +259,9 @@ def test_addresses_that_a_page_loads_do_not_contain_the_token(site: Site) -> Non
     assert not [address for address in loaded if link.token in address]
     for key in keys:
         assert site.send_form(link, "1", token=key).status_code == 403
-        assert site.client.get(f"/form/{link.request.request_id}?token={key}").status_code == 403
+        assert site.client.get(f"/form/{link.request_id}?token={key}").status_code == 403
     for address, key in (
-        (f"attachment/{link.request.request_id}/0", keys[1]),
-        (f"form/{link.request.request_id}/state", keys[0]),
+        (f"attachment/{link.request_id}/0", keys[1]),
+        (f"form/{link.request_id}/state", keys[0]),
     ):
         assert site.client.get(f"/{address}?key={key}").status_code == 403

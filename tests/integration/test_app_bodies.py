@@ -13,10 +13,8 @@ import pytest
 from flyte.io import File
 from typing_extensions import NotRequired, TypedDict
 
-from flyteplugins.hitl._events.links import FormLink
 from tests.support.pages import Pair, form_pairs, parse_page, parse_problem
-from tests.support.questions import question
-from tests.support.sites import MAX_BODY_BYTES, Site
+from tests.support.sites import MAX_BODY_BYTES, Question, Site
 
 
 def exchange(site: Site, head: list[str], body: bytes = b"") -> tuple[int, dict[str, str], bytes]:
@@ -59,8 +57,8 @@ def test_large_body_is_rejected_before_it_is_complete(
     assert "FLYTE_HITL_MAX_BODY_BYTES" in content.decode()
 
 
-def with_value(link: FormLink, literal: str) -> str:
-    body = {"request_id": link.request.request_id, "response_path": link.request.response_path}
+def with_value(link: Question, literal: str) -> str:
+    body = {"request_id": link.request_id, "response_path": link.response_path}
     return f'{json.dumps(body)[:-1]}, "value": {literal}}}'
 
 
@@ -90,7 +88,7 @@ def test_body_that_is_not_a_json_object_is_rejected(site: Site, body: str) -> No
     "literal", ["NaN", "Infinity", "-Infinity", "1" * 10_000, "[" * 40_000, "[" * 40_000 + "]" * 40_000]
 )
 def test_invalid_json_value_is_rejected(site: Site, literal: str) -> None:
-    link = site.ask(question(float))
+    link = site.ask(float)
     parse_problem(site.client.post("/submit/json", content=with_value(link, literal)), 400)
     assert site.outcome(link) is None
 
@@ -98,7 +96,7 @@ def test_invalid_json_value_is_rejected(site: Site, literal: str) -> None:
 @pytest.mark.parametrize("content_type", ["application/json", ""])
 def test_form_with_the_wrong_content_type_is_rejected(site: Site, content_type: str) -> None:
     link = site.ask()
-    body = f"request_id={link.request.request_id}&token={link.token}&value=true"
+    body = f"request_id={link.request_id}&token={link.token}&value=true"
     reply = site.client.post("/submit", content=body, headers={"Content-Type": content_type})
     assert reply.status_code == 400
     assert "/submit/json" in parse_page(reply).text
@@ -164,16 +162,16 @@ def post(site: Site, pairs: list[Pair]) -> httpx.Response:
     return site.client.post("/submit", content=urlencode(pairs), headers=headers)
 
 
-def proof(link: FormLink) -> list[Pair]:
-    return [("request_id", link.request.request_id), ("token", link.token)]
+def proof(link: Question) -> list[Pair]:
+    return [("request_id", link.request_id), ("token", link.token)]
 
 
-def value_of(site: Site, link: FormLink) -> Any:
+def value_of(site: Site, link: Question) -> Any:
     outcome = site.outcome(link)
     return None if outcome is None else outcome.value
 
 
-def assert_rejected(site: Site, link: FormLink, reply: httpx.Response, *words: str) -> None:
+def assert_rejected(site: Site, link: Question, reply: httpx.Response, *words: str) -> None:
     assert reply.status_code in (400, 422)
     assert site.outcome(link) is None
     for each in words:
@@ -181,13 +179,13 @@ def assert_rejected(site: Site, link: FormLink, reply: httpx.Response, *words: s
 
 
 def test_empty_form_is_an_empty_answer(site: Site) -> None:
-    link = site.ask(question(Order))
+    link = site.ask(Order)
     assert post(site, form_pairs(site.client.get(link.form_url).text)).status_code == 303
     assert value_of(site, link) == EMPTY
 
 
 def test_form_with_a_missing_field_is_rejected(site: Site) -> None:
-    link = site.ask(question(Order))
+    link = site.ask(Order)
     whole = form_pairs(site.client.get(link.form_url).text)
     for name in EMPTY:
         rest = [pair for pair in whole if pair[0] != f"value.{name}"]
@@ -197,7 +195,7 @@ def test_form_with_a_missing_field_is_rejected(site: Site) -> None:
 
 @pytest.mark.parametrize(("data_type", "text"), [(Order, '{"count": 7}'), (list[int], "[7, 8]")])
 def test_form_does_not_accept_json_instead_of_fields(site: Site, data_type: Any, text: str) -> None:
-    link = site.ask(question(data_type))
+    link = site.ask(data_type)
     assert_rejected(site, link, post(site, [*proof(link), ("value", text)]))
     # The same with the form's own fields.
     whole = form_pairs(site.client.get(link.form_url).text)
@@ -223,14 +221,14 @@ def test_form_does_not_accept_json_instead_of_fields(site: Site, data_type: Any,
     ids=lambda pair: pair[0],
 )
 def test_unknown_or_repeated_field_is_rejected(site: Site, more: Pair) -> None:
-    link = site.ask(question(Order))
+    link = site.ask(Order)
     whole = form_pairs(site.client.get(link.form_url).text)
     assert_rejected(site, link, post(site, [*whole, more]))
     assert post(site, whole).status_code == 303
 
 
 def test_fields_of_other_types_are_ignored(site: Site) -> None:
-    link = site.ask(question(list[int] | int))
+    link = site.ask(list[int] | int)
     whole = form_pairs(site.client.get(link.form_url).text)
     typed = [("value.0", "5"), ("value.0.5", "no number"), ("value.type", "1"), ("value.1", "7")]
     names = {name for name, _ in typed}
@@ -245,7 +243,7 @@ def multipart(pairs: list[Pair]) -> bytes:
 
 @pytest.mark.parametrize("data_type", [str, File], ids=["text", "file"])
 def test_incomplete_body_is_rejected(site: Site, data_type: Any) -> None:
-    link = site.ask(question(data_type))
+    link = site.ask(data_type)
     body = multipart([*proof(link), ("value", "The whole answer"), ("comment", "The whole comment")])
     query = dict(proof(link)) if data_type is File else {}
     for length in (len(body) - 6, len(body) - 20, len(body) - 100):
@@ -255,7 +253,7 @@ def test_incomplete_body_is_rejected(site: Site, data_type: Any) -> None:
 
 
 def test_invalid_utf8_is_rejected(site: Site) -> None:
-    link = site.ask(question(str))
+    link = site.ask(str)
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
     for text in (b"%FF", b"%E2%82"):
         body = urlencode(proof(link)).encode() + b"&value=" + text
@@ -267,4 +265,4 @@ def test_invalid_utf8_is_rejected(site: Site) -> None:
 
 
 def test_name_that_is_not_valid_unicode_is_rejected(site: Site) -> None:
-    parse_problem(site.send_json(site.ask(question(dict[str, int])), r'{"\ud800": 1}'), 422)
+    parse_problem(site.send_json(site.ask(dict[str, int]), r'{"\ud800": 1}'), 422)

@@ -5,20 +5,15 @@ from __future__ import annotations
 import uuid
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
 
 import httpx
 import pytest
 from pydantic import BaseModel, SecretStr
 
-from flyteplugins.hitl._events.links import FormLink
-from flyteplugins.hitl._forms.spec import AnswerSpec, spec_for
-from flyteplugins.hitl._storage.records import Origin
 from tests.support.pages import form_pairs, parse_page, parse_problem
 from tests.support.proxies import Fault, matching
-from tests.support.questions import create_review, question
 from tests.support.shapes import Invoice, Item, Login
-from tests.support.sites import ALWAYS, FaultySite, Site, run, running_site, snapshot
+from tests.support.sites import ALWAYS, FaultySite, Site, running_site, snapshot
 from tests.support.stores import read_objects
 
 pytestmark = pytest.mark.slow
@@ -32,30 +27,12 @@ INVOICE = {
 }
 
 
-def answer_of(data_type: Any) -> AnswerSpec[Any]:
-    return spec_for(data_type, max_characters=1000)
-
-
-def value_of(site: Site, link: FormLink, data_type: Any) -> Any:
-    """What the workflow gets."""
-    response = site.outcome(link)
-    assert response is not None
-    return answer_of(data_type).from_json(run(site.service.value(link.request, response)))
-
-
 def send(site: Site, pairs: list[tuple[str, str]], to: str = "submit") -> httpx.Response:
     fields: dict[str, list[str]] = {}
     for name, text in pairs:
         fields.setdefault(name, []).append(text)
     # Entries with the same name keep their order. Nothing else matters.
     return site.client.post(f"/{to}", data=fields)
-
-
-def reviewed(site: Site, data_type: Any, value: Any) -> FormLink:
-    """Asks for a review of two items with suggestions."""
-    origin = Origin(run=uuid.uuid4().hex, action="a0")
-    items = create_review(site.service, ["one", "two"], data_type, origin=origin, initial=[value, value])
-    return site.link(run(items))
 
 
 def decision_pairs(page: httpx.Response) -> list[tuple[str, str]]:
@@ -65,7 +42,7 @@ def decision_pairs(page: httpx.Response) -> list[tuple[str, str]]:
 
 
 def test_rejected_form_keeps_entries_and_shows_errors_at_their_fields(site: Site) -> None:
-    link = site.ask(question(Invoice, initial=INVOICE))
+    link = site.ask(Invoice, initial=INVOICE)
     wrong = {"value.number": "", "value.items.0.price": "a lot", "value.items.1.quantity": "1000", "value.due": "soon"}
     wrong["comment"] = "kept"
     typed = [(name, wrong.get(name, text)) for name, text in form_pairs(site.client.get(link.form_url).text)]
@@ -85,12 +62,12 @@ def test_rejected_form_keeps_entries_and_shows_errors_at_their_fields(site: Site
     }
     corrected = {"value.items.0.price": "4.50", "value.items.1.quantity": "2", "value.due": "2026-03-01T12:00"}
     assert send(site, [(name, corrected.get(name, text)) for name, text in form_pairs(reply.text)]).status_code == 303
-    items = value_of(site, link, Invoice).items
+    items = link.wait().items
     assert items == [Item(name="Tea", price=Decimal("4.50")), Item(name="Milk", price=Decimal("1.20"), quantity=2)]
 
 
 def test_json_reply_lists_errors_by_field(site: Site) -> None:
-    link = site.ask(question(Invoice))
+    link = site.ask(Invoice)
     items = [{"name": "", "price": -1, "quantity": 0}]
     problem = parse_problem(site.send_json(link, {"number": 5, "items": items}), 422)
 
@@ -110,7 +87,7 @@ class TestEdit:
         return send(site, [*pairs, ("action", action)], "edit")
 
     def test_buttons_add_remove_and_move_rows(self, site: Site) -> None:
-        link = site.ask(question(Invoice, initial=INVOICE))
+        link = site.ask(Invoice, initial=INVOICE)
         before = snapshot(site)
         pairs = form_pairs(site.client.get(link.form_url).text)
         changed = {"value.items.0.name": "Coffee", "comment": "why"}
@@ -126,10 +103,10 @@ class TestEdit:
         assert snapshot(site) == before
 
         assert send(site, removed).status_code == 303
-        assert [item.name for item in value_of(site, link, Invoice).items] == ["Milk", "Coffee"]
+        assert [item.name for item in link.wait().items] == ["Milk", "Coffee"]
 
     def test_buttons_work_in_review_decisions(self, site: Site) -> None:
-        link = reviewed(site, Invoice, INVOICE)
+        link = site.review(["one", "two"], Invoice, initial=[INVOICE] * 2)
         pairs = decision_pairs(site.client.get(link.form_url))
         added = decision_pairs(self.pressed(site, pairs, "add:value.items"))
         assert dict(added)["item"] == "1"
@@ -137,8 +114,8 @@ class TestEdit:
         filled = [*((name, text) for name, text in removed if not name.startswith("value.items.n0."))]
         filled += [("value.items.n0.name", "Coffee"), ("value.items.n0.price", "7"), ("value.items.n0.quantity", "1")]
         assert send(site, filled, "review/decide").status_code == 303
-        decided = run(site.service.progress.review_state(link.request.request_id)).decided
-        assert [item.name for item in answer_of(Invoice).from_json(decided[0]).items] == ["Milk", "Coffee"]
+        decided = site.decisions(link)
+        assert [item.name for item in Invoice.model_validate(decided[0]).items] == ["Milk", "Coffee"]
 
     @pytest.mark.parametrize(
         "action",
@@ -156,7 +133,7 @@ class TestEdit:
         ids=lambda action: action[:20],
     )
     def test_unknown_button_is_rejected(self, site: Site, action: str) -> None:
-        link = site.ask(question(Invoice))
+        link = site.ask(Invoice)
         before = snapshot(site)
         reply = self.pressed(site, form_pairs(site.client.get(link.form_url).text), action)
 
@@ -165,9 +142,9 @@ class TestEdit:
         assert snapshot(site) == before
 
     def test_edit_needs_the_token(self, site: Site) -> None:
-        link = site.ask(question(Invoice))
+        link = site.ask(Invoice)
         for token in ("", "x", site.ask().token):
-            body = {"request_id": link.request.request_id, "token": token, "action": "add:value.items"}
+            body = {"request_id": link.request_id, "token": token, "action": "add:value.items"}
             assert site.client.post("/edit", data=body).status_code == 403
 
     def test_edit_cannot_be_opened(self, site: Site) -> None:
@@ -190,7 +167,7 @@ ACCESS = {
 
 def test_only_the_workflow_gets_secrets(local_store: str, tmp_path: Path) -> None:
     with running_site(local_store, tmp_path) as site:
-        by_program, by_form, late = (site.ask(question(Access)) for _ in range(3))
+        by_program, by_form, late = (site.ask(Access) for _ in range(3))
         pages = [site.client.get(by_form.form_url).text]
         for value in (
             {**ACCESS, "extra": 1},
@@ -206,7 +183,7 @@ def test_only_the_workflow_gets_secrets(local_store: str, tmp_path: Path) -> Non
             "value.others": "",
             "secret": "value.login.password",
         }
-        base = {"request_id": by_form.request.request_id, "token": by_form.token}
+        base = {"request_id": by_form.request_id, "token": by_form.token}
         pages.append(site.client.post("/submit", data={**base, **form, "data_type": "x"}).text)
         pages.append(site.client.post("/edit", data={**base, **form, "action": "add:value.others"}).text)
         pages.append(site.client.post("/edit", data={**base, **form, "action": "nothing"}).text)
@@ -216,13 +193,13 @@ def test_only_the_workflow_gets_secrets(local_store: str, tmp_path: Path) -> Non
         pages += [accepted.text, site.send_json(by_program, {**ACCESS, "key": None}).text]
         site.answer(late, {**ACCESS, "key": None})
         pages.append(
-            site.client.post("/submit", data={"request_id": late.request.request_id, "token": late.token, **form}).text
+            site.client.post("/submit", data={"request_id": late.request_id, "token": late.token, **form}).text
         )
         for link in (by_program, by_form, late):
             pages.append(site.client.get(link.form_url).text)
-            pages.append(site.client.get(f"/status/{link.request.request_id}", params={"token": link.token}).text)
-        assert value_of(site, by_program, Access) == Access.model_validate(ACCESS)
-        assert value_of(site, by_form, Access).key.get_secret_value() == SECRET
+            pages.append(site.client.get(f"/status/{link.request_id}", params={"token": link.token}).text)
+        assert by_program.wait() == Access.model_validate(ACCESS)
+        assert by_form.wait().key.get_secret_value() == SECRET
         stored = read_objects(site.store)
         log = site.log.read_text()
     assert [page for page in pages if SECRET in page] == []
@@ -233,7 +210,7 @@ def test_only_the_workflow_gets_secrets(local_store: str, tmp_path: Path) -> Non
 
 def test_secret_must_be_entered_again_after_an_outage(broken: FaultySite) -> None:
     site = broken.site
-    link = site.ask(question(Login))
+    link = site.ask(Login)
     fields = dict(form_pairs(site.client.get(link.form_url).text))
     assert fields["secret"] == "value.password"
     broken.proxy.fail(matching("PUT", "responses/"), Fault.status(503), times=ALWAYS)
@@ -245,4 +222,4 @@ def test_secret_must_be_entered_again_after_an_outage(broken: FaultySite) -> Non
     again = dict(form_pairs(reply.text))
     assert again["value.user"] == "ada"
     assert site.client.post("/submit", data={**again, "value.password": SECRET}).status_code == 303
-    assert value_of(site, link, Login).password.get_secret_value() == SECRET
+    assert link.wait().password.get_secret_value() == SECRET

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -13,14 +12,12 @@ import httpx
 import pytest
 from flyte.io import File
 
-from flyteplugins.hitl._events.links import FormLink
-from flyteplugins.hitl._types import Upload
+from flyteplugins.hitl import Upload
 from tests.support.apps import running_app
 from tests.support.files import PDF, PNG, sample_bytes, stored_uploads
 from tests.support.pages import Page, parse_page
 from tests.support.proxies import Fault, matching
-from tests.support.questions import question
-from tests.support.sites import ALWAYS, MAX_BODY_BYTES, FaultySite, Site, expired_question
+from tests.support.sites import ALWAYS, MAX_BODY_BYTES, FaultySite, Question, Site, expired_question
 
 pytestmark = pytest.mark.slow
 
@@ -44,7 +41,7 @@ PHOTOS: Parts = [
 NOTHING_CHOSEN = ("value.notes", ("", b"", "application/octet-stream"))
 
 
-def send(site: Site, link: FormLink, texts: dict[str, Any], files: Parts, path: str = "submit") -> httpx.Response:
+def send(site: Site, link: Question, texts: dict[str, Any], files: Parts, path: str = "submit") -> httpx.Response:
     """Sends a form as the page does."""
     page = parse_page(site.client.get(link.form_url))
     address = urljoin(link.form_url, page.action).replace("/submit", f"/{path}")
@@ -57,24 +54,18 @@ def hidden(page: Page | str, name: str) -> list[str]:
     return re.findall(rf'type="hidden" name="{re.escape(name)}" value="([^"]+)"', text)
 
 
-def value_of(site: Site, link: FormLink) -> Any:
-    response = site.outcome(link)
-    assert response is not None
-    return asyncio.run(site.service.value(link.request, response))
-
-
 def test_files_in_a_form_become_part_of_the_answer(site: Site) -> None:
-    link = site.ask(question(Claim))
+    link = site.ask(Claim)
     reply = send(site, link, {"value.title": "t", "value.amount": "3"}, [SCAN, *PHOTOS, NOTHING_CHOSEN])
     assert reply.status_code == 303
-    value = value_of(site, link)
-    assert value["scan"]["name"] == "scan.pdf"
-    assert [photo["name"] for photo in value["photos"]] == ["one.png", "two.png"]
-    assert value["notes"] is None
+    value = link.wait()
+    assert value.scan.name == "scan.pdf"
+    assert [photo.name for photo in value.photos] == ["one.png", "two.png"]
+    assert value.notes is None
 
 
 def test_files_are_kept_if_another_field_is_invalid(site: Site) -> None:
-    link = site.ask(question(Claim))
+    link = site.ask(Claim)
     reply = send(site, link, {"value.title": "kept", "value.amount": "no number"}, [SCAN, *PHOTOS])
     assert reply.status_code == 422
     for words in ("kept", "no number", "scan.pdf", "one.png", "two.png"):
@@ -86,7 +77,7 @@ def test_files_are_kept_if_another_field_is_invalid(site: Site) -> None:
         "value.photos": hidden(reply.text, "value.photos"),
     }
     assert send(site, link, texts, [NOTHING_CHOSEN]).status_code == 303
-    assert [photo["name"] for photo in value_of(site, link)["photos"]] == ["one.png", "two.png"]
+    assert [photo.name for photo in link.wait().photos] == ["one.png", "two.png"]
 
 
 @pytest.mark.parametrize(
@@ -94,7 +85,7 @@ def test_files_are_kept_if_another_field_is_invalid(site: Site) -> None:
     [(PDF + sample_bytes(100_000), "too large"), (PNG, "can&#39;t be uploaded"), (b"MZ", "can&#39;t be uploaded")],
 )
 def test_invalid_file_is_reported_at_its_field(content: bytes, reason: str, site: Site) -> None:
-    link = site.ask(question(Claim))
+    link = site.ask(Claim)
     texts = {"value.title": "kept", "value.amount": "3", "comment": "kept too"}
     reply = send(site, link, texts, [("value.scan", ("wrong.pdf", content, "application/pdf")), *PHOTOS])
     assert reply.status_code == 422
@@ -107,7 +98,7 @@ def test_invalid_file_is_reported_at_its_field(content: bytes, reason: str, site
 
 
 def test_adding_a_row_keeps_the_chosen_files(site: Site) -> None:
-    link = site.ask(question(list[Claim]))
+    link = site.ask(list[Claim])
     first = parse_page(send(site, link, {"action": "add:value"}, [NOTHING_CHOSEN], "edit"))
     files: Parts = [("value.0.scan", SCAN[1])]
     second = send(site, link, {**first.fields, "value": "0", "action": "add:value"}, files, "edit")
@@ -120,16 +111,16 @@ def test_adding_a_row_keeps_the_chosen_files(site: Site) -> None:
 
 
 def test_closed_question_does_not_store_files(site: Site) -> None:
-    link, late = site.ask(question(Claim)), expired_question(site, content=question(Claim))
+    link, late = site.ask(Claim), expired_question(site, Claim)
     page = parse_page(site.client.get(link.form_url))
     texts = {"value.title": "still here", "value.amount": "3"}
     address = urljoin(link.form_url, page.action)
-    asyncio.run(site.service.cancel(link.request, "called off"))
+    link.cancel("called off")
     before = stored_uploads(site.store)
     reply = site.client.post(address, data={**page.fields, **texts}, files=[SCAN])
     assert reply.status_code == 409
     assert "still here" in reply.text
-    query = {"request_id": late.request.request_id, "token": late.token}
+    query = {"request_id": late.request_id, "token": late.token}
     assert site.client.post("/submit", params=query, data={**query, **texts}, files=[SCAN]).status_code == 410
     assert stored_uploads(site.store) == before
 
@@ -138,9 +129,9 @@ def test_closed_question_does_not_store_files(site: Site) -> None:
     "query", ["", "request_id={id}", "request_id={id}&token=x", "request_id={other}&token={token}"]
 )
 def test_files_are_not_stored_without_valid_credentials(query: str, site: Site) -> None:
-    link, other = site.ask(question(File)), site.ask(question(File))
-    address = query.format(id=link.request.request_id, token=link.token, other=other.request.request_id)
-    body = {"request_id": link.request.request_id, "token": link.token}
+    link, other = site.ask(File), site.ask(File)
+    address = query.format(id=link.request_id, token=link.token, other=other.request_id)
+    body = {"request_id": link.request_id, "token": link.token}
     before = stored_uploads(site.store)
     reply = site.client.post(f"/submit?{address}", data=body, files=[("value", ("x.pdf", PDF, "application/pdf"))])
     assert reply.status_code in (400, 403)
@@ -148,8 +139,8 @@ def test_files_are_not_stored_without_valid_credentials(query: str, site: Site) 
 
 
 def test_form_without_file_fields_rejects_files(site: Site) -> None:
-    link = site.ask(question(str))
-    query = {"request_id": link.request.request_id, "token": link.token}
+    link = site.ask(str)
+    query = {"request_id": link.request_id, "token": link.token}
     files = [("value", ("x.pdf", PDF, "application/pdf"))]
     assert site.client.post("/submit", params=query, data=query, files=files).status_code == 400
     large = {**query, "value": "x" * MAX_BODY_BYTES}
@@ -166,8 +157,8 @@ def app_for_small_files(site: Site, tmp_path_factory: pytest.TempPathFactory) ->
 
 
 def test_total_size_of_files_is_limited(site: Site, app_for_small_files: str) -> None:
-    link = site.ask(question(list[File]))
-    query = {"request_id": link.request.request_id, "token": link.token}
+    link = site.ask(list[File])
+    query = {"request_id": link.request_id, "token": link.token}
     before = stored_uploads(site.store)
     files = [("value", (f"{number}.txt", bytes(900), "text/plain")) for number in range(20)]
     reply = httpx.post(f"{app_for_small_files}/submit", params=query, data=query, files=files)
@@ -178,7 +169,7 @@ def test_total_size_of_files_is_limited(site: Site, app_for_small_files: str) ->
 
 def test_outage_during_an_upload_only_loses_that_file(broken: FaultySite) -> None:
     site = broken.site
-    link = site.ask(question(Claim))
+    link = site.ask(Claim)
     texts = {"value.title": "kept", "value.amount": "3", "comment": "kept too"}
     page = parse_page(site.client.get(link.form_url))
     files: Parts = [SCAN, PHOTOS[0], ("value.notes", ("notes.txt", sample_bytes(9_000_000), "text/plain"))]
@@ -195,6 +186,6 @@ def test_outage_during_an_upload_only_loses_that_file(broken: FaultySite) -> Non
     broken.proxy.clear()
     sent = site.client.post(urljoin(str(reply.url), again.action), data=again.fields, files=[files[2]])
     assert sent.status_code == 303
-    value = value_of(site, link)
-    assert (value["scan"]["name"], value["notes"]["name"]) == ("scan.pdf", "notes.txt")
-    assert [photo["name"] for photo in value["photos"]] == ["one.png"]
+    value = link.wait()
+    assert (value.scan.name, value.notes.name) == ("scan.pdf", "notes.txt")
+    assert [photo.name for photo in value.photos] == ["one.png"]

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from urllib.parse import urljoin
 
 import httpx
 import pytest
 
-from flyteplugins.hitl.app.application import SECURITY_HEADERS
-from flyteplugins.hitl.app.rendering import STATIC_VERSION
-from tests.support.pages import parse_page, parse_problem
+from tests.support.pages import check_security_headers, parse_page, parse_problem
 from tests.support.proxies import prefix_proxy
-from tests.support.questions import create_request, question
 from tests.support.sites import UNKNOWN_ID, Site, one_reply_per_status
 
 
@@ -63,15 +59,15 @@ def test_wrong_method_returns_405(site: Site, method: str, path: str, allowed: s
 
 def test_clients_that_accept_json_get_problem_details(site: Site) -> None:
     link = site.ask()
-    reply = site.client.get(f"/form/{link.request.request_id}", headers={"Accept": "application/json"})
+    reply = site.client.get(f"/form/{link.request_id}", headers={"Accept": "application/json"})
     parse_problem(reply, 403)
     parse_problem(site.client.get("/nowhere", headers={"Accept": "application/problem+json"}), 404)
 
 
 def test_app_works_behind_a_path_prefix(site: Site) -> None:
     with prefix_proxy(site.url, "/teams/hitl") as base, httpx.Client() as client:
-        link = site.ask(question(str))
-        address = f"{base}/form/{link.request.request_id}?token={link.token}"
+        link = site.ask(str)
+        address = f"{base}/form/{link.request_id}?token={link.token}"
         assert_all_load(client, base, address)
         form = parse_page(client.get(address))
         target = urljoin(address, form.action)
@@ -86,10 +82,10 @@ def test_app_works_behind_a_path_prefix(site: Site) -> None:
 
 
 def test_replaced_question_links_to_the_new_one_behind_a_path_prefix(site: Site) -> None:
-    old = site.ask(question(prompt="old"))
-    new = asyncio.run(create_request(site.service, question(prompt="new"), origin=old.request.origin))
+    old = site.ask(prompt="old")
+    new = site.ask(prompt="new", run_name=old.run_name)
     with prefix_proxy(site.url, "/teams/hitl") as base, httpx.Client() as client:
-        address = f"{base}/form/{old.request.request_id}?token={old.token}"
+        address = f"{base}/form/{old.request_id}?token={old.token}"
         onward = next(target for target in parse_page(client.get(address)).addresses() if "form/" in target)
         assert urljoin(address, onward).startswith(f"{base}/form/{new.request_id}?")
         assert "new" in parse_page(client.get(urljoin(address, onward))).text
@@ -105,28 +101,22 @@ def assert_all_load(client: httpx.Client, base: str, address: str) -> None:
 def test_every_reply_has_the_security_headers(site: Site) -> None:
     replies = one_reply_per_status(site)
     assert set(replies) == {200, 303, 400, 403, 404, 405, 409, 410, 413, 422, 500}
-    for status, reply in replies.items():
-        expected = {name: value for name, value in SECURITY_HEADERS.items() if name != "Cache-Control"}
-        assert {name: reply.headers.get(name) for name in expected} == expected, status
-        assert "server" not in reply.headers
-        if "/static/" not in str(reply.url):
-            assert reply.headers["cache-control"] == "no-store"
+    for reply in replies.values():
+        check_security_headers(reply)
 
 
-def test_content_policy_forbids_inline_and_foreign_code(site: Site) -> None:
-    policy = site.client.get("/").headers["content-security-policy"]
-    directives = dict(part.split(" ", 1) for part in policy.split("; "))
-    assert directives["default-src"] == "'none'"
-    assert directives["script-src"] == directives["style-src"] == directives["form-action"] == "'self'"
-    assert directives["base-uri"] == directives["frame-ancestors"] == "'none'"
-    assert "unsafe" not in policy
+@pytest.fixture
+def version(site: Site) -> str:
+    """The version of the static files that pages use."""
+    (found,) = set(re.findall(r"static/(\w+)/", site.client.get("/").text))
+    return str(found)
 
 
 @pytest.mark.parametrize(
     ("name", "media_type"), [("app.css", "text/css"), ("app.js", "text/javascript"), ("icon.svg", "image/svg")]
 )
-def test_browsers_keep_files_of_the_current_version(site: Site, name: str, media_type: str) -> None:
-    reply = site.client.get(f"/static/{STATIC_VERSION}/{name}")
+def test_browsers_keep_files_of_the_current_version(site: Site, version: str, name: str, media_type: str) -> None:
+    reply = site.client.get(f"/static/{version}/{name}")
 
     assert reply.status_code == 200
     assert reply.headers["content-type"].startswith(media_type)
@@ -141,16 +131,16 @@ def test_browsers_do_not_keep_files_of_other_versions(site: Site, address: str) 
     assert reply.headers["cache-control"] == "no-cache"
 
 
-@pytest.mark.parametrize("address", ["static/a/b/table.js", f"static/{STATIC_VERSION}/", "static/_static.py"])
-def test_unknown_static_files_are_not_found(site: Site, address: str) -> None:
-    assert site.client.get(f"/{address}").status_code == 404
+@pytest.mark.parametrize("address", ["static/a/b/table.js", "static/{version}/", "static/_static.py"])
+def test_unknown_static_files_are_not_found(site: Site, version: str, address: str) -> None:
+    assert site.client.get(f"/{address.format(version=version)}").status_code == 404
 
 
-def test_scripts_only_import_files_of_their_own_version(site: Site) -> None:
-    script = site.client.get(f"/static/{STATIC_VERSION}/table.js").text
+def test_scripts_only_import_files_of_their_own_version(site: Site, version: str) -> None:
+    script = site.client.get(f"/static/{version}/table.js").text
 
     imported = re.findall(r'from "([^"]+)"', script)
     assert imported
     for address in imported:
         assert re.fullmatch(r"\./table-[a-z]+\.js", address)
-        assert site.client.get(f"/static/{STATIC_VERSION}/{address[2:]}").status_code == 200
+        assert site.client.get(f"/static/{version}/{address[2:]}").status_code == 200

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import sys
 import uuid
@@ -17,15 +16,8 @@ import httpx
 import pytest
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._events.links import ALL_RUNS, FormLink
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._settings import Settings
-from flyteplugins.hitl._storage.records import Origin, Request
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl.app import embedded
 from tests.support.pages import Page
-from tests.support.questions import create_request, create_review, question
-from tests.support.sites import Site, running_site
+from tests.support.sites import Question, Site, running_site
 
 IDENTITY_HEADER = "X-Signed-In"
 
@@ -47,23 +39,16 @@ def client(site: Site) -> Iterator[httpx.Client]:
         yield client
 
 
-def ask(site: Site, run: str, *names: str) -> list[FormLink]:
+def ask(site: Site, run: str, *names: str) -> list[Question]:
     """Asks for several decisions in a run, with the earliest deadline first."""
-    origin = Origin(organization="o", project="p", domain="d", run=run, action="a0")
-
-    async def create() -> list[Request]:
-        return [
-            await create_request(site.service, question(name=name), origin=origin, timeout_seconds=seconds)
-            for seconds, name in enumerate(names, start=3600)
-        ]
-
-    return [site.link(request) for request in asyncio.run(create())]
+    return [
+        site.ask(name=name, run_name=run, timeout_seconds=seconds) for seconds, name in enumerate(names, start=3600)
+    ]
 
 
-def inbox_of(site: Site, link: FormLink | None = None) -> str:
+def inbox_of(site: Site, link: Question | None = None) -> str:
     """The address of the inbox of a question's run, or of the whole store."""
-    scope = ALL_RUNS if link is None else link.request.origin.run_id()
-    return f"/?{urlencode({'inbox': asyncio.run(site.service.links()).inbox_key(scope)})}"
+    return f"/?{urlencode({'inbox': site.inbox_key(link)})}"
 
 
 def titles(page: Page) -> list[str]:
@@ -86,14 +71,14 @@ def test_the_link_to_a_question_opens_no_inbox(site: Site, client: httpx.Client)
     explained = client.get("/")
     assert explained.status_code == 200
     assert "First" not in Page(explained.text).text
-    run_id = link.request.origin.run_id()
-    of_run = asyncio.run(site.service.links()).inbox_key(run_id)
+    of_run = site.inbox_key(link)
+    run_id, all_runs = of_run.partition(".")[0], site.inbox_key().partition(".")[0]
     for key in (
         "",
-        ALL_RUNS,
+        all_runs,
         link.token,
         f"{run_id}.{link.token}",
-        of_run.replace(run_id, ALL_RUNS),
+        of_run.replace(run_id, all_runs),
         f"{of_run}x",
         "é",
     ):
@@ -113,7 +98,7 @@ def test_people_who_are_signed_in_see_all_questions(signed_in_site: Site) -> Non
 def test_an_answer_leads_to_the_next_question(site: Site, client: httpx.Client) -> None:
     links = ask(site, uuid.uuid4().hex, "first", "second", "third")
     page = Page(client.get(inbox_of(site, links[0])).text)
-    address = next(each for each in page.addresses() if links[0].request.request_id in each)
+    address = next(each for each in page.addresses() if links[0].request_id in each)
     page = Page(client.get(address).text)
 
     # A rejected answer stays on the question.
@@ -168,6 +153,7 @@ def test_entries_show_their_task_and_can_be_filtered(
     monkeypatch.setenv("FLYTE_HITL_ENDPOINT", site.url)
     monkeypatch.setenv("FLYTE_INTERNAL_TASK_NAME", "billing.refund")
     event = hitl.new_event("first", bool, prompt="# Refund **$40**?\nThe parcel was lost.")
+    monkeypatch.setenv("FLYTE_INTERNAL_TASK_NAME", "reports.send")
     ask(site, "nightly", "other")
 
     page = Page(client.get(inbox_of(site) + "&task=billing.refund").text)
@@ -179,9 +165,9 @@ def test_entries_show_their_task_and_can_be_filtered(
 
 
 def test_a_review_stays_in_its_inbox(site: Site, client: httpx.Client) -> None:
-    link = site.link(asyncio.run(create_review(site.service, ["a", "b"])))
+    link = site.review(["a", "b"])
     query = inbox_of(site).removeprefix("/")
-    fields = {"request_id": link.request.request_id, "token": link.token, "item": "1", "value": "true"}
+    fields = {"request_id": link.request_id, "token": link.token, "item": "1", "value": "true"}
 
     assert "Answer later" in client.post(f"/review/decide{query}", data=fields).text
 
@@ -192,13 +178,19 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
 ) -> None:
     addresses: Queue[str] = Queue()
     monkeypatch.setattr(webbrowser, "open", addresses.put)
-    monkeypatch.setattr(embedded, "_has_screen", lambda: True)
-    app = embedded.EmbeddedApp(Service(Store.at(str(tmp_path))), Settings())
-    app.start()
-    app.open_browser("key")
+    for name, value in {
+        "FLYTE_HITL_STORE": str(tmp_path),
+        "DISPLAY": ":0",
+        "CI": "",
+        "SSH_CONNECTION": "",
+        "SSH_TTY": "",
+    }.items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    event = hitl.new_event("first", data_type=bool)
     address = addresses.get(timeout=10)
 
-    stranger = HTTPConnection("127.0.0.1", app.port)
+    stranger = HTTPConnection(urlsplit(address).netloc)
     stranger.connect()
     with monkeypatch.context() as patched:
         if os.getuid() == 0:
@@ -207,7 +199,7 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
             patched.setattr(os, "getuid", lambda: 1)
         stranger.request("GET", urlsplit(address).path)
         assert stranger.getresponse().status == 404
-    assert httpx.get(address).headers["location"].endswith("/next?inbox=key")
+    assert Page(httpx.get(address, follow_redirects=True, timeout=60).text).title == "First"
     assert httpx.get(address).status_code == 404
     stranger.close()
-    app.stop()
+    event.cancel()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import socket
 import sys
@@ -20,11 +19,9 @@ import pytest
 from flyte.io import File
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
-from flyteplugins.hitl._events.links import FormLink
 from tests.support.pages import Page, parse_problem
 from tests.support.proxies import Fault, matching
-from tests.support.questions import create_review, question, table_question
-from tests.support.sites import ALWAYS, FaultySite, Site, running_site
+from tests.support.sites import ALWAYS, FaultySite, Question, Site, running_site
 from tests.support.stores import RunningStore, use_env
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
@@ -54,9 +51,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield running
 
 
-def send_rows(site: Site, link: FormLink, rows: int, typed: str) -> httpx.Response:
+def send_rows(site: Site, link: Question, rows: int, typed: str) -> httpx.Response:
     """Sends a form for a list, with the same text in each row."""
-    pairs = [("request_id", link.request.request_id), ("token", link.token)]
+    pairs = [("request_id", link.request_id), ("token", link.token)]
     pairs += [pair for row in range(rows) for pair in (("value", str(row)), (f"value.{row}", typed))]
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
     return site.client.post("/submit", content=urlencode(pairs), headers=headers, timeout=100)
@@ -74,24 +71,24 @@ def calls_during(site: Site, work: Callable[[], httpx.Response]) -> tuple[int, h
 
 
 def test_json_reply_lists_up_to_a_hundred_errors(site: Site) -> None:
-    problem = parse_problem(site.send_json(site.ask(question(list[int])), ["x"] * 50_000), 422)
+    problem = parse_problem(site.send_json(site.ask(list[int]), ["x"] * 50_000), 422)
     assert [each["field"] for each in problem["errors"]] == [f"value.{number}" for number in range(100)]
 
 
 def test_page_lists_up_to_a_hundred_errors_and_keeps_all_entries(site: Site) -> None:
-    page = Page(send_rows(site, site.ask(question(list[int])), 1_000, "x").text)
+    page = Page(send_rows(site, site.ask(list[int]), 1_000, "x").text)
     assert page.fields["value.999"] == "x"
     assert sum(address.startswith("#value.") for address in page.addresses()) == 100
 
 
 def test_form_with_too_many_fields_gets_a_short_error(site: Site) -> None:
-    reply = send_rows(site, site.ask(question(list[int])), 49_900, "x")
+    reply = send_rows(site, site.ask(list[int]), 49_900, "x")
     assert reply.status_code == 413
     assert len(reply.content) < 10_000
 
 
 def test_answer_with_too_many_values_is_rejected(site: Site) -> None:
-    link = site.ask(question(list[int]))
+    link = site.ask(list[int])
     assert "100,000" in parse_problem(site.send_json(link, [1] * 100_001), 422)["detail"]
     assert site.send_json(link, [1] * 50_000).status_code == 200
     assert len(site.client.get(link.form_url).content) < 200_000
@@ -103,12 +100,12 @@ def test_answer_with_too_many_values_is_rejected(site: Site) -> None:
     ids=["many fields", "many choices", "a long name"],
 )
 def test_short_form_does_not_get_a_huge_page(site: Site, data_type: Any, rows: list[object], status: int) -> None:
-    reply = site.send_form(site.ask(question(data_type)), rows)
+    reply = site.send_form(site.ask(data_type), rows)
     assert (reply.status_code, len(reply.content) < 10_000) == (status, True)
 
 
 def test_longest_form_can_be_sent_back(site: Site) -> None:
-    link = site.ask(question(list[int], initial=[1] * 4_999))
+    link = site.ask(list[int], initial=[1] * 4_999)
     rows = {f"value.{row}": 2 for row in range(4_999)}
     assert site.send_form(link, ["", *range(4_999)], comment="", idempotency_key="k", **rows).status_code == 303
 
@@ -119,12 +116,12 @@ def test_longest_form_can_be_sent_back(site: Site) -> None:
     ids=["defaults", "more defaults", "JSON in texts"],
 )
 def test_hidden_values_count_too(site: Site, data_type: Any, value: object, status: int) -> None:
-    assert "too many values" in parse_problem(site.send_json(site.ask(question(data_type)), value), status)["detail"]
+    assert "too many values" in parse_problem(site.send_json(site.ask(data_type), value), status)["detail"]
 
 
 def test_review_only_saves_what_can_be_submitted(site: Site) -> None:
-    link = site.link(asyncio.run(create_review(site.service, range(3_000), Wide, allow_partial=True)))
-    access = {"request_id": link.request.request_id, "token": link.token}
+    link = site.review(range(3_000), Wide, allow_partial=True)
+    access = {"request_id": link.request_id, "token": link.token}
 
     def decide(count: int) -> int:
         decisions = [{"items": [*range(count)], "value": {}}]
@@ -136,15 +133,15 @@ def test_review_only_saves_what_can_be_submitted(site: Site) -> None:
 
 def test_decisions_share_the_time_for_patterns(site: Site) -> None:
     slow = Annotated[str, Field(pattern=re.compile("^(a+)+$|!"))]
-    link = site.link(asyncio.run(create_review(site.service, range(500), slow)))
+    link = site.review(range(500), slow)
     decisions = [{"items": [number], "value": "a" * 18 + "!"} for number in range(500)]
-    body = {"request_id": link.request.request_id, "token": link.token, "decisions": decisions}
+    body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
     assert "takes too long" in parse_problem(site.client.post("/review/progress", json=body), 422)["detail"]
 
 
 def test_one_upload_cannot_make_a_huge_answer(site: Site) -> None:
-    link = site.ask(question(list[File]))
-    address = f"/upload/{link.request.request_id}?token={link.token}"
+    link = site.ask(list[File])
+    address = f"/upload/{link.request_id}?token={link.token}"
     upload = site.client.post(address, content=b"x", headers={"Content-Type": "a/" + "b" * 1_000}).json()
     assert upload["media_type"] == "application/octet-stream"
     assert "1,001 files" in parse_problem(site.send_json(link, [upload["upload"]] * 1_001), 422)["detail"]
@@ -154,13 +151,13 @@ def test_one_upload_cannot_make_a_huge_answer(site: Site) -> None:
 def test_long_field_name_of_an_upload_uses_little_memory(site: Site) -> None:
     link, before = site.ask(), reset_peak_memory(site)
     query = {"token": link.token, "field": "x." * 25_000}
-    parse_problem(site.client.post(f"/upload/{link.request.request_id}", params=query), 422)
+    parse_problem(site.client.post(f"/upload/{link.request_id}", params=query), 422)
     assert memory_of(site) - before < 50 * MB
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_percent_encoding_uses_little_memory(site: Site) -> None:
-    link, before = site.ask(question(list[str], max_characters=MB)), reset_peak_memory(site)
+    link, before = site.ask(list[str], max_characters=MB), reset_peak_memory(site)
     assert send_rows(site, link, 1, "文 %" * 320_000).status_code == 303
     assert memory_of(site) - before < 100 * MB
     assert (outcome := site.outcome(link)) is not None
@@ -170,16 +167,16 @@ def test_percent_encoding_uses_little_memory(site: Site) -> None:
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_invalid_changes_do_not_keep_the_table_in_memory(site: Site) -> None:
     frame = pd.DataFrame({f"column {number}": ["yes"] * 100_000 for number in range(10)})
-    link, before = site.ask(table_question(site.service.store, frame).question), reset_peak_memory(site)
+    link, before = site.ask(pd.DataFrame, initial=frame), reset_peak_memory(site)
     for _ in range(10):
         parse_problem(site.send_json(link, {"edited": [[]] * 100}), 422)
     assert memory_of(site) - before < 60 * MB
 
 
 def test_uploads_to_one_question_cannot_take_all_connections(broken: FaultySite) -> None:
-    link = broken.site.ask(question(File))
+    link = broken.site.ask(File)
     broken.proxy.fail(matching("PUT", "/uploads/"), Fault.delay(60), ALWAYS)
-    address = f"/upload/{link.request.request_id}?token={link.token}"
+    address = f"/upload/{link.request_id}?token={link.token}"
     with ThreadPoolExecutor(66) as threads:
         # Only the first has to be long: it keeps its turn until the store has its first part.
         threads.submit(broken.site.client.post, address, content=bytes(9 * MB))
@@ -191,7 +188,7 @@ def test_uploads_to_one_question_cannot_take_all_connections(broken: FaultySite)
 
 
 def test_pages_do_not_repeat_megabytes_of_escaped_text(site: Site) -> None:
-    link, text = site.ask(question(str, max_characters=MB)), "<" * MB
+    link, text = site.ask(str, max_characters=MB), "<" * MB
     replies = [site.send_form(link, f"{text}!"), site.send_form(link, "", comment=text)]
     site.answer(link, text)
     replies.append(site.client.get(link.form_url))
@@ -202,12 +199,12 @@ def test_pages_do_not_repeat_megabytes_of_escaped_text(site: Site) -> None:
 def test_one_question_cannot_take_all_connections(broken: FaultySite, route: str) -> None:
     site = broken.site
     link, other = site.ask(), site.ask()
-    broken.proxy.fail(matching("GET", link.request.request_id[-10:]), Fault.delay(60), ALWAYS)
+    broken.proxy.fail(matching("GET", link.request_id[-10:]), Fault.delay(60), ALWAYS)
 
     def call() -> httpx.Response:
         if route == "submit":
             return site.send_json(link, "maybe")
-        return site.client.get(f"/{route}/{link.request.request_id}?token={link.token}")
+        return site.client.get(f"/{route}/{link.request_id}?token={link.token}")
 
     with ThreadPoolExecutor(33) as threads:
         assert next(as_completed([threads.submit(call) for _ in range(33)])).result().status_code == 429
@@ -216,7 +213,7 @@ def test_one_question_cannot_take_all_connections(broken: FaultySite, route: str
 
 
 def test_others_are_served_while_long_pages_are_rendered(site: Site) -> None:
-    link = site.ask(question(list[int], initial=list(range(4_000))))
+    link = site.ask(list[int], initial=list(range(4_000)))
 
     def open_often() -> httpx.Response:
         return [site.client.get(link.form_url, timeout=100) for _ in range(5)][-1]
@@ -238,24 +235,24 @@ def test_others_are_served_while_long_pages_are_rendered(site: Site) -> None:
     ids=["a Python pattern", "numbers with one hash", "a duration", "a set"],
 )
 def test_value_that_is_slow_to_validate_is_rejected(site: Site, data_type: Any, value: object) -> None:
-    parse_problem(site.send_json(site.ask(question(data_type)), value), 422)
+    parse_problem(site.send_json(site.ask(data_type), value), 422)
 
 
 def test_text_that_matches_a_python_pattern_is_accepted(site: Site) -> None:
-    assert site.send_json(site.ask(question(Patterned)), {"code": "aaa"}).status_code == 200
+    assert site.send_json(site.ask(Patterned), {"code": "aaa"}).status_code == 200
 
 
 def test_recursive_type_accepts_a_deep_value(site: Site) -> None:
     value: object = 1
     for _ in range(25):
         value = [{"children": value}]
-    assert site.send_json(site.ask(question(Tree)), {"children": value}).status_code == 200
+    assert site.send_json(site.ask(Tree), {"children": value}).status_code == 200
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_stalled_uploads_use_little_memory(s3_server: RunningStore, tmp_path: Path) -> None:
     with use_env(s3_server.environment), running_site(s3_server.fresh(), tmp_path) as site, ExitStack() as silent:
-        link = site.ask(question(File))
+        link = site.ask(File)
         before = memory_of(site)
         for _ in range(30):
             silent.enter_context(begun_upload(site, link, 7 * MB))
@@ -264,25 +261,25 @@ def test_stalled_uploads_use_little_memory(s3_server: RunningStore, tmp_path: Pa
 
 
 def test_slow_senders_of_files_do_not_block_others(site: Site) -> None:
-    slow, link = site.ask(question(File)), site.ask(question(File))
+    slow, link = site.ask(File), site.ask(File)
     with ExitStack() as senders:
         for _ in range(5):
             senders.enter_context(begun_form(site, slow))
-        fields = {"request_id": link.request.request_id, "token": link.token}
+        fields = {"request_id": link.request_id, "token": link.token}
         reply = site.client.post("/submit", params=fields, data=fields, files={"value": b"content"})
         assert reply.status_code == 303
 
 
-def begun_form(site: Site, link: FormLink) -> socket.socket:
+def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
-    query = urlencode({"request_id": link.request.request_id, "token": link.token})
+    query = urlencode({"request_id": link.request_id, "token": link.token})
     head = f"POST /submit?{query} HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=b\r\n"
     return begun(site, f"{head}Content-Length: 1000\r\n\r\n--b\r\n".encode())
 
 
-def begun_upload(site: Site, link: FormLink, size: int) -> socket.socket:
+def begun_upload(site: Site, link: Question, size: int) -> socket.socket:
     """Starts an upload and stops after some bytes."""
-    target = f"/upload/{link.request.request_id}?token={link.token}"
+    target = f"/upload/{link.request_id}?token={link.token}"
     return begun(
         site, f"POST {target} HTTP/1.1\r\nHost: x\r\nContent-Length: {100 * MB}\r\n\r\n".encode() + b"x" * size
     )

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
-import uuid
 from datetime import datetime, timezone
 from typing import Any, Literal
 from urllib.parse import urljoin
@@ -13,12 +11,8 @@ import httpx
 import pytest
 from pydantic import BaseModel
 
-from flyteplugins.hitl._events.links import FormLink
-from flyteplugins.hitl._storage.records import Origin
-from flyteplugins.hitl.errors import FieldError
 from tests.support.pages import parse_page
-from tests.support.questions import create_review, question
-from tests.support.sites import Site, snapshot
+from tests.support.sites import Question, Site, snapshot
 
 pytestmark = pytest.mark.slow
 
@@ -30,15 +24,14 @@ class Invoice(BaseModel):
     total: float
 
 
-def ask(site: Site, count: int = 5, data_type: Any = bool, items: list[Any] | None = None, **details: Any) -> FormLink:
-    origin = Origin(run=uuid.uuid4().hex, action="a0")
+def ask(site: Site, count: int = 5, data_type: Any = bool, items: list[Any] | None = None, **details: Any) -> Question:
     shown = items or [f"Item {number}" for number in range(count)]
-    return site.link(asyncio.run(create_review(site.service, shown, data_type, origin=origin, **details)))
+    return site.review(shown, data_type, **details)
 
 
-def save_decisions(site: Site, link: FormLink, decisions: dict[int, Any], **fields: Any) -> httpx.Response:
+def save_decisions(site: Site, link: Question, decisions: dict[int, Any], **fields: Any) -> httpx.Response:
     body = {
-        "request_id": link.request.request_id,
+        "request_id": link.request_id,
         "token": link.token,
         "decisions": [{"items": [number], "value": value} for number, value in decisions.items()],
         **fields,
@@ -46,22 +39,22 @@ def save_decisions(site: Site, link: FormLink, decisions: dict[int, Any], **fiel
     return site.client.post("/review/progress", json=body)
 
 
-def read_progress(site: Site, link: FormLink, **parameters: Any) -> dict[str, Any]:
+def read_progress(site: Site, link: Question, **parameters: Any) -> dict[str, Any]:
     parameters = {"token": link.token, **parameters}
-    reply = site.client.get(f"/review/{link.request.request_id}/progress", params=parameters)
+    reply = site.client.get(f"/review/{link.request_id}/progress", params=parameters)
     assert reply.status_code == 200, reply.text
     found = reply.json()
     assert isinstance(found, dict)
     return found
 
 
-def submit(site: Site, link: FormLink, seen: int, **fields: str) -> httpx.Response:
-    body = {"request_id": link.request.request_id, "token": link.token, "seen": str(seen), **fields}
+def submit(site: Site, link: Question, seen: int, **fields: str) -> httpx.Response:
+    body = {"request_id": link.request_id, "token": link.token, "seen": str(seen), **fields}
     return site.client.post("/review/submit", data=body, headers={"Accept": "application/json"})
 
 
-def pass_deadline(link: FormLink) -> None:
-    deadline = link.request.deadline
+def pass_deadline(link: Question) -> None:
+    deadline = link.deadline
     assert deadline is not None
     time.sleep(max(0.0, (deadline - datetime.now(timezone.utc)).total_seconds()) + 0.01)
 
@@ -106,15 +99,15 @@ def test_review_needs_the_token(site: Site) -> None:
         assert save_decisions(site, link, {0: True}, token=token).status_code == 403
         for what in ("items", "progress", "like"):
             parameters = {} if token is None else {"token": token}
-            reply = site.client.get(f"/review/{link.request.request_id}/{what}", params=parameters)
+            reply = site.client.get(f"/review/{link.request_id}/{what}", params=parameters)
             assert reply.status_code == 403
     assert read_progress(site, link)["seen"] == 0
 
 
 def test_other_questions_have_no_items(site: Site) -> None:
-    link = site.ask(question(int))
+    link = site.ask(int)
     for what in ("items", "progress", "like"):
-        reply = site.client.get(f"/review/{link.request.request_id}/{what}", params={"token": link.token})
+        reply = site.client.get(f"/review/{link.request_id}/{what}", params={"token": link.token})
         assert reply.status_code == 404
     assert save_decisions(site, link, {0: 1}).status_code == 404
     assert submit(site, link, 0).status_code == 404
@@ -132,7 +125,7 @@ def test_reading_a_review_changes_nothing(site: Site) -> None:
     ):
         assert site.client.get(address).status_code == 200
     for what in ("items", "progress", "like"):
-        site.client.get(f"/review/{link.request.request_id}/{what}", params={"token": link.token})
+        site.client.get(f"/review/{link.request_id}/{what}", params={"token": link.token})
 
     assert snapshot(site) == before
 
@@ -189,11 +182,11 @@ def test_json_call_accepts_the_whole_list(site: Site) -> None:
 def test_decisions_can_be_sent_as_form_entries(site: Site) -> None:
     items = [{"customer": "Firm", "total": 1.0}]
     link = ask(site, data_type=Invoice, items=items, initial=items)
-    (item,) = site.client.get(f"/review/{link.request.request_id}/items", params={"token": link.token}).json()["items"]
+    (item,) = site.client.get(f"/review/{link.request_id}/items", params={"token": link.token}).json()["items"]
     assert 'name="value.total"' in item["form"]
     entries = [["value.customer", "Firm"], ["value.total", "2.5"]]
     body = {
-        "request_id": link.request.request_id,
+        "request_id": link.request_id,
         "token": link.token,
         "decisions": [{"items": [0], "entries": entries}],
     }
@@ -207,7 +200,7 @@ def test_decisions_can_be_sent_as_form_entries(site: Site) -> None:
 
 def test_deciding_without_javascript_opens_the_next_undecided_item(site: Site) -> None:
     link = ask(site, 3)
-    body = {"request_id": link.request.request_id, "token": link.token, "value": "true"}
+    body = {"request_id": link.request_id, "token": link.token, "value": "true"}
     replies = [site.client.post("/review/decide", data=body | {"item": item}) for item in ("2", "3", "1")]
 
     assert [reply.headers["location"].rpartition("item=")[2] for reply in replies] == ["3", "1", "1"]
@@ -219,12 +212,12 @@ def test_rejected_review_lists_the_errors_by_item(site: Site) -> None:
     sent = submit(site, link, read_progress(site, link)["seen"], comment="the last of March")
     assert sent.status_code == 303
     errors = [
-        FieldError(field="value.2.total", reason="It must not be <i>negative</i>."),
-        FieldError(field="value.7", reason="The same customer as in item 3."),
-        FieldError(field="value", reason="The sum does not fit."),
-        *(FieldError(field=f"value.{number % 12}.total", reason="Too low.") for number in range(30)),
+        ("value.2.total", "It must not be <i>negative</i>."),
+        ("value.7", "The same customer as in item 3."),
+        ("value", "The sum does not fit."),
+        *((f"value.{number % 12}.total", "Too low.") for number in range(30)),
     ]
-    asyncio.run(site.service.pending_answers(link.request).judge(0, tuple(errors)))
+    site.judge(link, 0, *errors)
     page = parse_page(site.client.get(urljoin(str(sent.url), sent.headers["location"])))
 
     assert "Item 3 of 12" in page.text
@@ -244,7 +237,7 @@ def test_rejected_review_lists_the_errors_by_item(site: Site) -> None:
 def test_markup_in_items_is_sanitized(site: Site) -> None:
     bad = "<script>alert(1)</script>"
     link = ask(site, items=[bad, {bad: bad}, [bad]])
-    items = site.client.get(f"/review/{link.request.request_id}/items", params={"token": link.token}).json()["items"]
+    items = site.client.get(f"/review/{link.request_id}/items", params={"token": link.token}).json()["items"]
     pages = [site.client.get(f"{link.form_url}&item={number}").text for number in (1, 2, 3)]
 
     for text in (*(item["html"] for item in items), *pages, site.client.get(f"{link.form_url}&page=1").text):
@@ -256,17 +249,17 @@ def test_partial_review_keeps_its_decisions_after_the_deadline(site: Site) -> No
     assert save_decisions(site, link, {2: True}).status_code == 200
     pass_deadline(link)
 
-    response = asyncio.run(site.service.expire(link.request))
+    response = link.response()
     assert response.status == "timed_out"
     assert response.value == [None, None, True]
-    assert response.has_value(link.request)
+    assert link.wait() == response.value
     assert "1 of 3" in site.client.get(link.form_url).text
 
 
 def test_decisions_that_are_too_long_together_are_rejected(site: Site) -> None:
     link = ask(site, count=9_000, data_type=str)
     body = {
-        "request_id": link.request.request_id,
+        "request_id": link.request_id,
         "token": link.token,
         "decisions": [{"items": list(range(9_000)), "value": "x" * 1_000}],
     }

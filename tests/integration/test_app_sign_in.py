@@ -8,10 +8,8 @@ from typing import Any
 import httpx
 import pytest
 
-from flyteplugins.hitl._events.links import FormLink
 from tests.support.pages import parse_page
-from tests.support.questions import question
-from tests.support.sites import Site, running_site
+from tests.support.sites import Question, Site, running_site
 
 IDENTITY_HEADER = "X-Signed-In"
 
@@ -58,15 +56,15 @@ def test_answer_without_a_signed_in_person_is_rejected(
     assert signed_in_site.outcome(link) is None
 
 
-def post(site: Site, path: str, link: FormLink, headers: list[tuple[str, str]]) -> httpx.Response:
-    body = {"request_id": link.request.request_id, "token": link.token, "value": "true"}
+def post(site: Site, path: str, link: Question, headers: list[tuple[str, str]]) -> httpx.Response:
+    body = {"request_id": link.request_id, "token": link.token, "value": "true"}
     if path.endswith("json"):
         return site.client.post(path, json=body, headers=headers)
     return site.client.post(path, data=body, headers=headers)
 
 
-def send(site: Site, link: FormLink, path: str, user: str = "ana", **fields: Any) -> httpx.Response:
-    body = {"request_id": link.request.request_id, "token": link.token, "idempotency_key": "k", "value": "7", **fields}
+def send(site: Site, link: Question, path: str, user: str = "ana", **fields: Any) -> httpx.Response:
+    body = {"request_id": link.request_id, "token": link.token, "idempotency_key": "k", "value": "7", **fields}
     headers = {IDENTITY_HEADER: user}
     if path == "/submit":
         return site.client.post(path, data=body, headers=headers)
@@ -75,7 +73,7 @@ def send(site: Site, link: FormLink, path: str, user: str = "ana", **fields: Any
 
 @pytest.mark.parametrize("path", ["/submit", "/submit/json"])
 def test_only_the_same_answer_by_the_same_person_is_a_retry(signed_in_site: Site, path: str) -> None:
-    link = signed_in_site.ask(question(int))
+    link = signed_in_site.ask(int)
     accepted = send(signed_in_site, link, path, comment="Mine.").status_code
     assert accepted in (200, 303)
     assert send(signed_in_site, link, path, comment="Mine.").status_code == accepted
@@ -93,7 +91,7 @@ def test_only_the_same_answer_by_the_same_person_is_a_retry(signed_in_site: Site
 
 
 def test_only_the_same_person_can_retry_a_pending_answer(signed_in_site: Site) -> None:
-    link = signed_in_site.ask(question(int, is_validated=True))
+    link = signed_in_site.ask(int, is_validated=True)
     assert send(signed_in_site, link, "/submit/json").status_code == 202
     assert send(signed_in_site, link, "/submit/json").status_code == 202
     assert send(signed_in_site, link, "/submit/json", user="ben").status_code == 422

@@ -6,21 +6,19 @@ from urllib.parse import urljoin
 
 import httpx
 
-from flyteplugins.hitl.app.application import SECURITY_HEADERS
-from tests.support.pages import parse_page, parse_problem
+from tests.support.pages import check_security_headers, parse_page, parse_problem
 from tests.support.proxies import Fault, FaultProxy, Headers
-from tests.support.questions import question
 from tests.support.sites import ALWAYS, FaultySite
 
 
 def assert_unavailable(reply: httpx.Response) -> None:
     assert reply.status_code == 503
     assert int(reply.headers["retry-after"]) > 0
-    assert {name: reply.headers.get(name) for name in SECURITY_HEADERS} == SECURITY_HEADERS
+    check_security_headers(reply)
 
 
 def test_outage_returns_503_and_accepts_nothing(broken: FaultySite) -> None:
-    link = broken.site.ask(question(str))
+    link = broken.site.ask(str)
     form = parse_page(broken.site.client.get(link.form_url))
     broken.proxy.down()
     program = broken.site.send_json(link, "text")
@@ -31,23 +29,23 @@ def test_outage_returns_503_and_accepts_nothing(broken: FaultySite) -> None:
     assert problem["title"] in parse_page(person).text
     for reply in (program, person):
         assert "accepted" not in reply.text
-        assert link.request.response_path not in reply.text
+        assert link.response_path not in reply.text
     assert_unavailable(broken.site.client.get(link.form_url))
     assert broken.site.client.get("/health").status_code == 200
     log = broken.site.log.read_text()
-    assert link.request.request_id in log
+    assert link.request_id in log
     assert link.token not in log
-    assert link.request.response_path.split(".")[1] not in log
+    assert link.response_path.split(".")[1] not in log
 
 
 def test_form_can_be_sent_again_after_an_outage(broken: FaultySite) -> None:
-    link = broken.site.ask(question(str))
+    link = broken.site.ask(str)
     form = parse_page(broken.site.client.get(link.form_url))
     broken.proxy.down()
     typed = form.fields | {"value": "\nline one\nline <b>two</b>", "comment": "a\ncomment"}
     failed = broken.site.client.post("/submit", data=typed)
     again = parse_page(failed)
-    assert again.fields == {**typed, "request_id": link.request.request_id}
+    assert again.fields == {**typed, "request_id": link.request_id}
     still_failed = parse_page(broken.site.client.post(urljoin(str(failed.url), again.action), data=again.fields))
     assert still_failed.fields == again.fields
     broken.proxy.up()

@@ -8,11 +8,8 @@ from typing import Any
 import pandas as pd
 import pytest
 
-from flyteplugins.hitl._events.links import FormLink
-from flyteplugins.hitl._forms.frames import FrameTable
 from tests.support.pages import parse_page
-from tests.support.questions import TableQuestion, question, table_question
-from tests.support.sites import Site, snapshot
+from tests.support.sites import Question, Site, snapshot
 from tests.support.stores import open_store, read_objects
 
 pytestmark = pytest.mark.slow
@@ -27,43 +24,38 @@ def frame() -> pd.DataFrame:
     return given
 
 
-def ask(site: Site) -> tuple[TableQuestion, FormLink]:
-    table = table_question(site.service.store, frame())
-    return table, site.ask(table.question)
-
-
-def value(site: Site, link: FormLink) -> Any:
-    response = site.outcome(link)
-    assert response is not None
-    assert response.status == "completed"
-    return response.value
+def ask(site: Site) -> Question:
+    return site.ask(pd.DataFrame, initial=frame())
 
 
 def test_page_loads_the_table(site: Site) -> None:
-    table, link = ask(site)
+    link = ask(site)
 
-    reply = site.client.get(f"/table/{link.request.request_id}", params={"token": link.token})
+    reply = site.client.get(f"/table/{link.request_id}", params={"token": link.token})
 
     assert reply.status_code == 200
     assert reply.headers["content-type"].startswith("application/json")
-    assert FrameTable.from_bytes(reply.content, "reply").to_bytes() == table.answer.table.to_bytes()
+    table = reply.json()
+    assert dict(zip((each["name"] for each in table["columns"]), table["cells"], strict=True)) == frame().to_dict(
+        "list"
+    )
     (editor,) = (each for each in parse_page(site.client.get(link.form_url)).find("div") if "data-source" in each)
     assert site.client.get((editor["data-source"] or "").removeprefix("..")).content == reply.content
 
 
 @pytest.mark.parametrize(("token", "status"), [(None, 403), ("x", 403)])
 def test_table_needs_the_token(token: str | None, status: int, site: Site) -> None:
-    _, link = ask(site)
+    link = ask(site)
 
-    reply = site.client.get(f"/table/{link.request.request_id}", params={"token": token} if token else {})
+    reply = site.client.get(f"/table/{link.request_id}", params={"token": token} if token else {})
 
     assert reply.status_code == status
 
 
 def test_other_questions_have_no_table(site: Site) -> None:
-    link = site.ask(question(int))
+    link = site.ask(int)
 
-    assert site.client.get(f"/table/{link.request.request_id}", params={"token": link.token}).status_code == 404
+    assert site.client.get(f"/table/{link.request_id}", params={"token": link.token}).status_code == 404
 
 
 @pytest.mark.parametrize(
@@ -80,13 +72,13 @@ def test_other_questions_have_no_table(site: Site) -> None:
 )
 @pytest.mark.parametrize("by_form", [True, False], ids=["form", "json"])
 def test_valid_changes_are_normalized(by_form: bool, sent: Any, normalized: Any, site: Site) -> None:
-    table, link = ask(site)
+    link = ask(site)
 
     reply = site.send_form(link, json.dumps(sent)) if by_form else site.send_json(link, sent)
 
     assert reply.status_code == (303 if by_form else 200), reply.text
-    assert value(site, link) == normalized
-    made = table.answer.from_json(value(site, link))
+    assert site.value(link) == normalized
+    made = link.wait()
     assert list(made.dtypes) == list(frame().dtypes)
 
 
@@ -104,7 +96,7 @@ def test_valid_changes_are_normalized(by_form: bool, sent: Any, normalized: Any,
     ],
 )
 def test_invalid_changes_are_named(sent: Any, field: str, site: Site) -> None:
-    _, link = ask(site)
+    link = ask(site)
 
     reply = site.send_json(link, sent)
 
@@ -114,7 +106,7 @@ def test_invalid_changes_are_named(sent: Any, field: str, site: Site) -> None:
 
 
 def test_form_without_a_loaded_table_is_rejected(site: Site) -> None:
-    _, link = ask(site)
+    link = ask(site)
 
     reply = site.send_form(link, "")
 
@@ -124,7 +116,7 @@ def test_form_without_a_loaded_table_is_rejected(site: Site) -> None:
 
 
 def test_rejected_form_keeps_the_changes(site: Site) -> None:
-    _, link = ask(site)
+    link = ask(site)
     sent = json.dumps({"edited": [[0, 1, "warm"]]})
 
     page = site.send_form(link, sent).text
@@ -135,7 +127,7 @@ def test_rejected_form_keeps_the_changes(site: Site) -> None:
 
 
 def test_closed_page_lists_the_changes(site: Site) -> None:
-    _, link = ask(site)
+    link = ask(site)
     site.send_json(link, {"edited": [[1, 1, 21.5]], "removed": [2], "added": [["<b>", 1.0, 1]]})
 
     page = site.client.get(link.form_url).text
@@ -146,19 +138,18 @@ def test_closed_page_lists_the_changes(site: Site) -> None:
 
 
 def test_reading_a_table_changes_nothing(site: Site) -> None:
-    _, link = ask(site)
+    link = ask(site)
     before = snapshot(site)
 
-    for address in (link.form_url, f"/table/{link.request.request_id}?token={link.token}"):
+    for address in (link.form_url, f"/table/{link.request_id}?token={link.token}"):
         assert site.client.get(address).status_code == 200
 
     assert snapshot(site) == before
 
 
 def test_damaged_table_accepts_no_answer(site: Site) -> None:
-    table, link = ask(site)
-    assert table.question.table is not None
-    path = f"attachments/{table.question.table.digest}"
+    link = ask(site)
+    path = f"attachments/{site.record(link)['question']['table']['digest']}"
     original = read_objects(site.store)[path]
     open_store(site.store).put(path, b"{}")
     try:

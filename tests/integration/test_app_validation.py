@@ -2,35 +2,20 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from typing import Any
 from urllib.parse import urljoin
 
 import httpx
 
-from flyteplugins.hitl._events.links import FormLink
-from flyteplugins.hitl._storage.records import Response
-from flyteplugins.hitl.errors import FieldError
 from tests.support.pages import Page, parse_page, parse_problem
-from tests.support.questions import question, submit_for_validation
-from tests.support.sites import FaultySite, Site
+from tests.support.sites import FaultySite, Question, Site
 
 MARKUP = "<script>alert(1)</script><img src=x onerror=alert(1)>\"'></textarea>&amp;{{7*7}}"
 
 
-def ask(site: Site, data_type: type[Any] = int, **details: Any) -> FormLink:
-    return site.ask(question(data_type, is_validated=True), **details)
-
-
-def validate(site: Site, link: FormLink, number: int, *errors: FieldError) -> None:
-    """Stores a verdict, as the workflow does."""
-    asyncio.run(site.service.pending_answers(link.request).judge(number, errors))
-
-
-def settle(site: Site, link: FormLink) -> Response | None:
-    """Stores the outcome, as the workflow does."""
-    return asyncio.run(site.service.settle(link.request))
+def ask(site: Site, data_type: type[Any] = int, **details: Any) -> Question:
+    return site.ask(data_type, is_validated=True, **details)
 
 
 def page_after(site: Site, sent: httpx.Response) -> Page:
@@ -39,8 +24,8 @@ def page_after(site: Site, sent: httpx.Response) -> Page:
     return parse_page(site.client.get(urljoin(str(sent.url), sent.headers["location"])))
 
 
-def status(site: Site, link: FormLink, **query: Any) -> dict[str, Any]:
-    reply = site.client.get(f"/status/{link.request.request_id}", params={"token": link.token, **query})
+def status(site: Site, link: Question, **query: Any) -> dict[str, Any]:
+    reply = site.client.get(f"/status/{link.request_id}", params={"token": link.token, **query})
     assert reply.status_code == 200, reply.text
     found = reply.json()
     assert isinstance(found, dict)
@@ -52,7 +37,7 @@ def test_json_answer_is_pending_until_the_workflow_validates_it(site: Site) -> N
     reply = site.send_json(link, 3, comment="as agreed")
     assert reply.status_code == 202
     assert reply.json() == {
-        "request_id": link.request.request_id,
+        "request_id": link.request_id,
         "status": "pending",
         "data_type": "int",
         "candidate": 0,
@@ -62,16 +47,16 @@ def test_json_answer_is_pending_until_the_workflow_validates_it(site: Site) -> N
     state = status(site, link)
     assert (state["status"], state["outcome"], state["check"]["state"]) == ("pending", None, "pending")
 
-    validate(site, link, 0, FieldError(field="value", reason="3 is odd."))
+    site.judge(link, 0, ("value", "3 is odd."))
     state = status(site, link)
     assert (state["status"], state["check"]["state"]) == ("pending", "rejected")
     assert state["check"]["errors"] == [{"field": "value", "reason": "3 is odd."}]
 
     assert site.send_json(link, 4).json()["candidate"] == 1
-    validate(site, link, 1)
+    site.judge(link, 1)
     state = status(site, link)
     assert (state["status"], state["outcome"], state["check"]["state"]) == ("pending", None, "accepted")
-    assert settle(site, link) is not None
+    assert link.wait() == 4
     state = status(site, link)
     assert (state["status"], state["outcome"]["value"]) == ("completed", 4)
     assert status(site, link, candidate="0")["check"]["state"] == "rejected"
@@ -84,12 +69,12 @@ def test_retry_returns_the_result_of_the_validation(site: Site) -> None:
     problem = parse_problem(site.send_json(link, 4, idempotency_key="k"), 422)
     assert [error["field"] for error in problem["errors"]] == ["idempotency_key"]
 
-    validate(site, link, 0, FieldError(field="value.price", reason="Too high."))
+    site.judge(link, 0, ("value.price", "Too high."))
     problem = parse_problem(site.send_json(link, 3, idempotency_key="k"), 422)
     assert problem["errors"] == [{"field": "value.price", "reason": "Too high."}]
 
     assert site.send_json(link, 4, idempotency_key="l").status_code == 202
-    validate(site, link, 1)
+    site.judge(link, 1)
     accepted = site.send_json(link, 4, idempotency_key="l")
     assert (accepted.status_code, accepted.json()["status"], accepted.json()["value"]) == (200, "completed", 4)
 
@@ -104,29 +89,27 @@ def test_page_follows_the_validation_of_an_answer(site: Site) -> None:
     assert "Answer accepted" not in kept_page.text
     assert kept_page.action is None
 
-    validate(
-        site, link, 0, FieldError(field="value", reason="3 is odd."), FieldError(field="value", reason="And small.")
-    )
+    site.judge(link, 0, ("value", "3 is odd."), ("value", "And small."))
     again = page_after(site, sent)
     assert "3 is odd. And small." in again.text
     assert (again.fields["value"], again.fields["comment"]) == ("3", "as agreed")
     assert again.fields["idempotency_key"] != fields["idempotency_key"]
 
     sent = site.client.post("/submit", data=again.fields | {"value": "4"})
-    validate(site, link, 1)
+    site.judge(link, 1)
     assert "Your answer passed the check" in page_after(site, sent).text
-    settle(site, link)
+    link.wait()
     assert "Answer accepted" in page_after(site, sent).text
 
 
 def test_others_can_answer_during_a_validation(site: Site) -> None:
     link = ask(site)
-    asyncio.run(submit_for_validation(site.service, link.request, 3, responder="Ada"))
+    site.answer(link, 3, responder="Ada")
     form = parse_page(site.client.get(link.form_url))
     assert "still checking an answer from Ada" in form.text
     sent = site.send_form(link, "4", comment="mine")
-    validate(site, link, 0)
-    settle(site, link)
+    site.judge(link, 0)
+    link.wait()
 
     page = page_after(site, sent)
     assert "Your answer wasn’t accepted." in page.text
@@ -139,8 +122,8 @@ def test_others_can_answer_during_a_validation(site: Site) -> None:
 def test_answer_sent_before_the_deadline_is_still_validated(site: Site) -> None:
     link = ask(site, timeout_seconds=1.5)
     sent = site.send_form(link, "3")
-    assert link.request.deadline is not None
-    time.sleep(max(0.0, link.request.deadline.timestamp() - time.time()) + 0.01)
+    assert link.deadline is not None
+    time.sleep(max(0.0, link.deadline.timestamp() - time.time()) + 0.01)
 
     assert "Your answer is waiting to be checked" in page_after(site, sent).text
     everybody = parse_page(site.client.get(link.form_url))
@@ -154,22 +137,20 @@ def test_answer_sent_before_the_deadline_is_still_validated(site: Site) -> None:
     assert "still checking" in parse_page(late).text
     assert "What you sent" in parse_page(late).text
 
-    validate(site, link, 0, FieldError(field="value", reason="3 is odd."))
+    site.judge(link, 0, ("value", "3 is odd."))
     assert status(site, link)["status"] == "timed_out"
     rejected = page_after(site, sent)
     assert "The deadline has passed" in rejected.text
     assert "3 is odd." in rejected.text
-    outcome = settle(site, link)
-    assert outcome is not None
-    assert outcome.status == "timed_out"
+    assert link.response().status == "timed_out"
 
 
 def test_markup_in_validation_errors_is_escaped(site: Site) -> None:
     link = ask(site, str)
     sent = site.send_form(link, MARKUP, comment=MARKUP)
-    for errors in ((), (FieldError(field=f"value.{MARKUP}", reason=MARKUP), FieldError(field="value", reason=MARKUP))):
+    for errors in ((), ((f"value.{MARKUP}", MARKUP), ("value", MARKUP))):
         if errors:
-            validate(site, link, 0, *errors)
+            site.judge(link, 0, *errors)
         page = page_after(site, sent)
         assert "alert(1)" in page.text + page.fields.get("value", "")
         assert {str(script["src"]).rpartition("/")[2].partition("?")[0] for script in page.find("script")} <= {

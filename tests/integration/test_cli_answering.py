@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import getpass
 import json
 import os
 from pathlib import Path
@@ -12,16 +13,14 @@ import pytest
 from flyte.io import File
 from pydantic import BaseModel, SecretStr
 
-from flyteplugins.hitl._events.answers import local_responder
-from flyteplugins.hitl._storage.records import Request
-from flyteplugins.hitl._types import Channel, Upload
+from flyteplugins.hitl import Channel, Upload
 from tests.support.cli import hitl, terminal_command
-from tests.support.questions import answer_request, create_review
-from tests.support.sites import Asker, local_app, run
+from tests.support.sites import Asker, Question, local_app
+from tests.support.stores import read_objects
 
 pytestmark = pytest.mark.slow
 
-ME = local_responder()
+ME = f"{getpass.getuser()} on this machine"
 
 
 class Line(BaseModel):
@@ -105,7 +104,7 @@ def test_invalid_answers_have_the_same_errors_as_in_the_app(local_store: str) ->
 def test_answers_to_a_closed_question(store_url: str) -> None:
     asker = Asker(store_url)
     request = asker.ask(int)
-    run(answer_request(asker.service, request, "7", responder="Ada"))
+    asker.answer(request, "7", responder="Ada")
 
     late = hitl("answer", request.request_id, "8", store=store_url)
     as_json = hitl("answer", request.request_id, "8", "--json", store=store_url)
@@ -152,10 +151,10 @@ def test_names_and_the_last_letters_of_an_id(local_store: str) -> None:
 
 def test_open_questions_take_precedence_over_closed_ones(local_store: str) -> None:
     asker = Asker(local_store)
-    closed = [asker.ask(name="approval", prompt=f"{turn}", turn=turn) for turn in (1, 2)]
+    closed = [asker.ask(name="approval", prompt=f"{turn}", idempotency_key=f"{turn}") for turn in (1, 2)]
     for request in closed:
         assert hitl("answer", request.request_id, "yes", store=local_store).code == 0
-    request = asker.ask(name="approval", prompt="3", turn=3)
+    request = asker.ask(name="approval", prompt="3")
     common = request.request_id[:4]
     assert all(each.request_id.startswith(common) for each in closed), (
         "IDs of the same run start with the same letters."
@@ -323,14 +322,10 @@ class Signed(BaseModel):
     pages: list[File] = []
 
 
-def stored(asker: Asker, request: Request, leaf: Any) -> bytes:
+def stored(asker: Asker, request: Question, leaf: Any) -> bytes:
     """Reads an uploaded file from the store."""
 
-    async def read() -> bytes:
-        record = await asker.service.uploads.read(request.request_id, leaf["upload"])
-        return b"".join([piece async for piece in asker.service.uploads.content(record)])
-
-    return run(read())
+    return read_objects(asker.store)[f"uploads/{request.request_id}/{leaf['upload']}"]
 
 
 def test_file_uploads(store_url: str, tmp_path: Path) -> None:
@@ -366,7 +361,7 @@ def test_rejected_files_leave_the_question_open(local_store: str, tmp_path: Path
     text.write_text("one")
     large.write_bytes(b"%PDF-1.7\n" + bytes(10))
 
-    def exit_code(asked: Request, path: Path) -> int:
+    def exit_code(asked: Question, path: Path) -> int:
         done = hitl("answer", asked.request_id, "--file", str(path), store=local_store)
         assert len(done.errors.splitlines()) == 1
         return done.code
@@ -380,7 +375,7 @@ def test_rejected_files_leave_the_question_open(local_store: str, tmp_path: Path
 
 def test_reviews_take_json_but_have_no_prompt(local_store: str) -> None:
     asker = Asker(local_store)
-    request = run(create_review(asker.service, ["a cat", "a dog"]))
+    request = asker.review(["a cat", "a dog"])
 
     shown = hitl("show", request.request_id, store=local_store)
     with terminal_command("answer", request.request_id, store=local_store) as person:

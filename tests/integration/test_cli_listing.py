@@ -8,15 +8,14 @@ from datetime import date, datetime
 from pathlib import Path
 from typing import Literal
 
+import httpx
 import pytest
 from pydantic import BaseModel, SecretStr
 
-from flyteplugins.hitl._storage.records import Attachment, Endpoint, Question, Request, StoredFile
-from flyteplugins.hitl._storage.store import new_nonce
-from flyteplugins.hitl._workflow.runtime import endpoint_path
+from flyteplugins.hitl import show
 from tests.support.cli import COMMAND, cli_environment, hitl, terminal_command
-from tests.support.questions import answer_request, submit_for_validation
-from tests.support.sites import Asker, run
+from tests.support.records import short_hash, write_record
+from tests.support.sites import Asker, Question, local_app
 from tests.support.stub_servers import fixed_server
 
 pytestmark = pytest.mark.slow
@@ -133,7 +132,7 @@ def test_a_full_disk_is_reported_on_one_line(local_store: str) -> None:
 def test_show(local_store: str) -> None:
     asker = Asker(local_store)
     request = asker.ask(int, name="hours", prompt="How many?\n\nOf work.", on_timeout=3)
-    run(answer_request(asker.service, request, "7", comment="as agreed", responder="Ada"))
+    asker.answer(request, "7", comment="as agreed", responder="Ada")
 
     shown = hitl("show", request.request_id, store=local_store)
     data = hitl("show", request.request_id, "--json", store=local_store).data
@@ -165,7 +164,7 @@ def test_show_accepted_and_initial_values(local_store: str) -> None:
     choice = asker.ask(Literal["s", "l"], name="size", labels=["Small one", "Large\x1b one"])
     invoice = asker.ask(Invoice, name="invoice", initial=Invoice(number=7, day=date(2026, 1, 2)))
 
-    def rows(request: Request) -> list[str]:
+    def rows(request: Question) -> list[str]:
         return hitl("show", request.request_id, store=local_store).lines
 
     assert "Accepts     Ship / Hold" in rows(decision)
@@ -182,7 +181,7 @@ def test_show_accepted_and_initial_values(local_store: str) -> None:
 def test_show_answers_that_the_workflow_checks(local_store: str) -> None:
     asker = Asker(local_store)
     request = asker.ask(int, name="hours", is_validated=True)
-    run(submit_for_validation(asker.service, request, "50", responder="Ada"))
+    asker.answer(request, "50", responder="Ada")
 
     data = hitl("show", request.request_id, "--json", store=local_store).data
     shown = hitl("show", request.request_id, store=local_store)
@@ -192,17 +191,10 @@ def test_show_answers_that_the_workflow_checks(local_store: str) -> None:
     assert "Answer 1 by Ada: pending." in shown.output
 
 
-def test_show_attachments(local_store: str) -> None:
+def test_show_attachments(local_store: str, tmp_path: Path) -> None:
+    (tmp_path / "sales.csv").write_text("month,sold\nMay,7\n")
     asker = Asker(local_store)
-    stored = StoredFile(digest="a" * 64, size=2048, media_type="text/csv", file_name="sales.csv")
-    content = Question(
-        name="report",
-        prompt="Fine?",
-        data_type="bool",
-        answer_schema={"type": "boolean"},
-        show=(Attachment(kind="table", title="Sales", files=(stored,)),),
-    )
-    request = asker.put(content)
+    request = asker.ask(show=show.Table(tmp_path / "sales.csv", title="Sales"))
 
     assert "table: Sales" in hitl("show", request.request_id, store=local_store).output
 
@@ -224,12 +216,11 @@ def test_secrets_are_never_shown(local_store: str) -> None:
 
 
 def test_no_link_leads_to_another_program_on_the_port_of_a_script(local_store: str) -> None:
-    asker = Asker(local_store)
-    request = asker.ask()
-    claims = {"status": "healthy", "version": "3", "instance": "", "store": run(asker.service.links()).store_id()}
+    with local_app(local_store) as app:
+        request = app.ask()
+        claims = httpx.get(f"{app.endpoint}/ready", timeout=60).json() | httpx.get(f"{app.endpoint}/health").json()
     with fixed_server(200, json.dumps(claims).encode()) as address:
-        record = Endpoint(nonce=new_nonce(), port=int(address.rpartition(":")[2]))
-        run(asker.service.store.overwrite(endpoint_path(request.origin.run), record))
+        write_record(local_store, f"endpoints/{short_hash(request.run_name)}.json", port=httpx.URL(address).port)
         for command in (["link", request.request_id], ["inbox"]):
             done = hitl(*command, store=local_store)
             assert (done.output, done.code) == ("", 1)

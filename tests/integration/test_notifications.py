@@ -18,7 +18,6 @@ import httpx
 import pytest
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._settings import Settings
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.support import cli
 from tests.support.receivers import PASSWORD, MailServer, Webhook, running_webhook
@@ -174,7 +173,7 @@ def test_settings_and_errors_hide_the_address(site: Site, monkeypatch: pytest.Mo
     hitl.configure()
     doctor = cli.hitl("doctor", "--json", store=site.store, FLYTE_HITL_NOTIFY=address).output
     assert "FLYTE_HITL_NOTIFY" in doctor
-    assert PASSWORD not in f"{doctor} {Settings.from_environment()} {hitl.env.env_vars}"
+    assert PASSWORD not in f"{doctor} {hitl.env.env_vars}"
     approve = partial(hitl.approve, "Ship it?")
     calls: list[tuple[Any, str]] = [(approve, "notify"), (approve, "on_asked"), (hitl.configure, "notify")]
     for call, name in calls:

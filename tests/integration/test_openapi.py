@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from tests.support.questions import question
 from tests.support.sites import Site, running_site
 
 pytestmark = pytest.mark.slow
@@ -54,10 +53,10 @@ def test_app_matches_the_document(document: dict[str, Any], site: Site, tmp_path
 def test_app_matches_the_document_when_answering_a_question(
     document: dict[str, Any], site: Site, tmp_path: Path
 ) -> None:
-    link = site.ask(question(int))
+    link = site.ask(int)
     for name, value in (
-        ("request_id", link.request.request_id),
-        ("response_path", link.request.response_path),
+        ("request_id", link.request_id),
+        ("response_path", link.response_path),
         ("token", link.token),
     ):
         restrict(document, name, value)

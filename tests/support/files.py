@@ -1,28 +1,17 @@
-"""Small files of each type, attachments and uploads."""
+"""Small files of each type, and uploads."""
 
 from __future__ import annotations
 
 import io
-import json
 import struct
-import tempfile
 import wave
 import zlib
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import httpx
-import pytest
 
-from flyteplugins.hitl._content import store_attachments
-from flyteplugins.hitl._content.attachments import CannotShow, Draft, Workspace
-from flyteplugins.hitl._content.converters import described, drafted
-from flyteplugins.hitl._events.links import FormLink
-from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._storage.blobs import Blobs
-from flyteplugins.hitl._storage.records import Attachment, Question
-from tests.support.sites import Site
+from tests.support.sites import Question, Site
 from tests.support.stores import read_objects
 
 GIF = (
@@ -57,43 +46,6 @@ def wav(seconds: float = 0.5) -> bytes:
     return buffer.getvalue()
 
 
-def draft(thing: Any) -> Draft:
-    """Converts an object to an attachment, and reads its files."""
-    with tempfile.TemporaryDirectory() as folder:
-        workspace = Workspace(folder=Path(folder), stem="shown-1")
-        converted = drafted(described(thing, workspace), workspace)
-        for file in converted.files:
-            if isinstance(file.content, Path):
-                object.__setattr__(file, "content", file.content.read_bytes())
-        return converted
-
-
-def file_content(attachment: Draft, number: int = 0) -> bytes:
-    content = attachment.files[number].content
-    assert isinstance(content, bytes)
-    return content
-
-
-def preview_json(attachment: Draft) -> Any:
-    assert attachment.preview is not None
-    return json.loads(attachment.preview)
-
-
-def draft_error(thing: Any) -> str:
-    """Returns the error for an object that can't be shown."""
-    with pytest.raises(CannotShow) as error:
-        draft(thing)
-    return str(error.value)
-
-
-async def save_attachments(service: Service, *things: Any) -> tuple[Attachment, ...]:
-    return await store_attachments(list(things), Blobs(service.store))
-
-
-def with_attachments(question: Question, attachments: tuple[Attachment, ...]) -> Question:
-    return question.model_copy(update={"show": attachments})
-
-
 PNG = b"\x89PNG\r\n\x1a\n"
 
 
@@ -110,17 +62,17 @@ def in_chunks(content: bytes) -> Iterator[bytes]:
 
 
 def upload_file(
-    site: Site, link: FormLink, content: bytes | Iterator[bytes], media_type: str = "", **query: Any
+    site: Site, link: Question, content: bytes | Iterator[bytes], media_type: str = "", **query: Any
 ) -> httpx.Response:
     """Sends the request that uploads a file."""
     parameters = {"token": link.token, "name": "scan.pdf", **query}
     present = {name: text for name, text in parameters.items() if text is not None}
     headers = {"content-type": media_type} if media_type else {}
-    address = f"/upload/{link.request.request_id}"
+    address = f"/upload/{link.request_id}"
     return site.client.post(address, params=present, content=content, headers=headers)
 
 
-def uploaded_id(site: Site, link: FormLink, content: bytes = PDF, **details: Any) -> str:
+def uploaded_id(site: Site, link: Question, content: bytes = PDF, **details: Any) -> str:
     """Uploads a file, and returns its ID."""
     reply = upload_file(site, link, content, **details)
     assert reply.status_code == 201, reply.text

@@ -141,6 +141,27 @@ def parse_page(reply: httpx.Response) -> Page:
     return Page(reply.text)
 
 
+def check_security_headers(reply: httpx.Response) -> None:
+    expected = {
+        "x-content-type-options": "nosniff",
+        "x-frame-options": "DENY",
+        "referrer-policy": "no-referrer",
+        "cross-origin-opener-policy": "same-origin",
+        "cross-origin-resource-policy": "same-origin",
+        "permissions-policy": "camera=(), geolocation=(), microphone=(), payment=()",
+        "x-robots-tag": "noindex, nofollow",
+        "server": None,
+    }
+    assert {name: reply.headers.get(name) for name in expected} == expected, reply
+    assert "/static/" in reply.url.path or reply.headers["cache-control"] == "no-store"
+
+    policy = reply.headers["content-security-policy"]
+    directives = dict(part.split(" ", 1) for part in policy.split("; "))
+    assert directives["script-src"] == directives["style-src"] == directives["form-action"] == "'self'"
+    assert directives["default-src"] == directives["base-uri"] == directives["frame-ancestors"] == "'none'"
+    assert "unsafe" not in policy
+
+
 def parse_problem(reply: httpx.Response, status: int) -> dict[str, Any]:
     """Parses a reply that must be a problem detail (RFC 9457) with this status."""
     assert reply.status_code == status

@@ -197,3 +197,7 @@ class TestNames:
         assert [record.message for record in caplog.records] == [
             "FLYTE_HITL_COLOUR is not a setting of this version, so it is ignored."
         ]
+
+
+def test_printed_settings_hide_the_address_for_notifications() -> None:
+    assert "hunter2" not in repr(Settings.from_environment({"FLYTE_HITL_NOTIFY": "slack://hunter2"}))
