@@ -59,6 +59,12 @@ def hitl_store() -> str:
     return os.environ["FLYTE_HITL_STORE"]
 
 
+def app_name(backend: AppService) -> str:
+    """Finds the app by its store, because the last check of an earlier test's task may start its app here too."""
+    (name,) = [name for name, app in list(backend.apps.items()) if hitl_store() in str(app.spec.container.env)]
+    return name
+
+
 async def test_a_question_can_be_answered_while_the_app_starts(backend: AppService) -> None:
     backend.becomes = lambda ticks: DEPLOYING
     event = await ask()
@@ -102,7 +108,7 @@ async def test_an_app_with_another_store_is_an_error(
         monkeypatch.setenv("INTERNAL_APP_ENDPOINT_PATTERN", app.endpoint)
         message = await error_of_waiting()
 
-    (name,) = backend.apps
+    name = app_name(backend)
     assert f"The app {name} uses a different store than this workflow" in message
     assert "FLYTE_HITL_STORE" in message
 
@@ -115,7 +121,7 @@ async def test_an_app_that_only_returns_errors_is_an_error(
     with fixed_server(503) as backend.address:
         message = await error_of_waiting()
 
-    (name,) = backend.apps
+    name = app_name(backend)
     assert f"Flyte says that the app {name} is active, but it only returns errors (status 503)" in message
     assert "set FLYTE_HITL_ENDPOINT to its address and FLYTE_HITL_CHECK_ENDPOINT=false" in message
 
@@ -137,7 +143,7 @@ async def test_waiting_survives_an_outage_of_the_backend(backend: AppService) ->
 async def test_a_stopped_or_deleted_app_is_restarted(backend: AppService) -> None:
     event = await ask()
     waiting = asyncio.ensure_future(event.wait.aio())
-    (name,) = backend.apps
+    name = app_name(backend)
     for call in ["update", "create"] * 2:
         backend.calls.clear()
         if call == "update":

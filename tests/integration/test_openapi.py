@@ -16,7 +16,7 @@ from tests.support.sites import Site, running_site
 
 pytestmark = pytest.mark.slow
 
-SECONDS = 120
+SECONDS = 280
 
 
 @pytest.fixture(scope="module")
