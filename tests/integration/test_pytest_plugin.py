@@ -16,8 +16,8 @@ import pytest
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
-PLUGIN = ("-p", "no:hitl", "-p", "flyteplugins._hitl_pytest")
-"""Loads the plugin by its module, because its entry point may not be installed."""
+PLUGIN = ("--disable-plugin-autoload", "-p", "asyncio", "-p", "flyteplugins._hitl_pytest")
+"""Loads the plugin by its module, because its entry point may not be installed. Other plugins take seconds."""
 
 SUITE = """
 import asyncio
@@ -349,6 +349,6 @@ def installed(tmp_path: Path) -> str:
 
 
 def test_entry_point(tmp_path: Path, installed: str) -> None:
-    run = pytest_run(tmp_path, ENTRY_POINT, "-s", path=installed)
+    run = pytest_run(tmp_path, ENTRY_POINT, "-s", "--assert=plain", "-p", "no:schemathesis", path=installed)
 
     assert "The plugin is <module 'flyteplugins._hitl_pytest'" in run.output

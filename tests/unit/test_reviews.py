@@ -54,7 +54,7 @@ STEPS = st.lists(
 @settings(max_examples=60, deadline=None)
 def test_two_writers_agree_on_the_decisions(steps: list[Step]) -> None:
     with TemporaryDirectory() as folder:
-        asyncio.run(_play(Store.at(folder), steps))
+        asyncio.run(_play(Store.at(folder, fsync=False), steps))
 
 
 async def _play(store: Store, steps: list[Step]) -> None:
