@@ -83,3 +83,10 @@ def test_timeouts_fallbacks_cancellation_and_responses(tmp_path: Path) -> None:
     assert is_cancelled.startswith("cancelled the budget is settled / ")
     assert is_described.startswith("hello completed form with care None True ")
     assert is_described.endswith(" someone with the link")
+
+
+def test_more_blocking_calls_than_threads(tmp_path: Path) -> None:
+    with running_script(SCRIPTS / "full_thread_pool.py", home=tmp_path) as script:
+        script.wait_for_success()
+
+    assert script.lines[-1] == "33"

@@ -123,15 +123,10 @@ async def test_set_within_never_loses_a_cancellation(turns: int) -> None:
     assert task.cancelled()
 
 
-def test_in_thread_works_without_new_threads() -> None:
-    async def closing() -> tuple[int, bool]:
-        asyncio.get_running_loop().set_default_executor(ended)
-        return await _in_a_thread_and_back()
+def test_in_thread_works_without_new_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("concurrent.futures.thread._shutdown", True)  # As when the interpreter exits.
 
-    ended = ThreadPoolExecutor(1)
-    ended.shutdown()
-
-    assert asyncio.run(closing()) == (5, True)
+    assert asyncio.run(_in_a_thread_and_back()) == (5, True)
 
 
 def test_endless_work_does_not_keep_the_process_alive() -> None:

@@ -330,10 +330,16 @@ async def calls_all() -> list[int]:
         ]
 
 
+@env.task
+async def parent() -> list[int]:
+    """With two tasks running, a plain thread can't find its own."""
+    return await calls_all()
+
+
 def test_tasks_and_flyte_tools_in_any_order(caplog: pytest.LogCaptureFixture) -> None:
     flyte.init()
     with answers(lambda question: edited(number=-question.arguments["number"])):
-        assert flyte.run(calls_all).outputs()[0] == [-1, -2, -3, -4, -5]
+        assert flyte.run(parent).outputs()[0] == [-1, -2, -3, -4, -5]
     assert "“in_thread” is called in a thread that doesn't know its Flyte task" in caplog.text
 
 
@@ -354,3 +360,24 @@ def test_a_pod_finds_the_task_behind_the_approval(name: str) -> None:
     arguments = task.task_resolver.loader_args(task, Path(__file__).parents[2])
     loaded = pkgutil.resolve_name(task.task_resolver.import_path)().load_task(arguments)
     assert (type(loaded), loaded.name) == (type(task), task.name)
+
+
+@env.task
+async def uses_a_plain_thread() -> str:
+    return await asyncio.get_running_loop().run_in_executor(None, deploy)
+
+
+deployments: list[str] = []
+
+
+@hitl.requires_approval
+def deploy() -> str:
+    deployments.append(f"Deployment {len(deployments) + 1}")
+    return deployments[-1]
+
+
+def test_a_tool_in_a_plain_thread_runs_once_although_its_task_restarts() -> None:
+    flyte.init()
+    with answers({"deploy": True}):
+        for _ in range(2):
+            assert flyte.with_runcontext(name="release").run(uses_a_plain_thread).outputs()[0] == "Deployment 1"

@@ -14,10 +14,9 @@ import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from contextvars import Context
-from functools import partial
 from itertools import islice
 from random import SystemRandom
 from types import FrameType
@@ -90,13 +89,19 @@ def _cancel_tasks_and_close(loop: asyncio.AbstractEventLoop, seconds: float | No
         loop.close()
 
 
+@functools.cache
+def _thread_pool(process: int) -> ThreadPoolExecutor:
+    """Not the loop's default pool, which the author may have filled with blocking calls that wait for us."""
+    return ThreadPoolExecutor(thread_name_prefix=f"flyteplugins-hitl-{process}")
+
+
 async def in_thread(work: Callable[..., T], *arguments: Any) -> T:
     """Works like `asyncio.to_thread`, but runs the work in this thread if the interpreter can't start new ones."""
     try:
-        running = asyncio.get_running_loop().run_in_executor(None, partial(work, *arguments))
+        running = _thread_pool(os.getpid()).submit(contextvars.copy_context().run, work, *arguments)
     except RuntimeError:
         return work(*arguments)
-    return await running
+    return await asyncio.wrap_future(running)
 
 
 async def in_daemon_thread(work: Callable[..., T], *arguments: Any) -> T:

@@ -146,26 +146,27 @@ def _guarded(tool: Tool, run: Callable[..., Any], task_context: contextvars.Cont
 
     @functools.wraps(tool.function)
     def blocking(*args: Any, **kwargs: Any) -> Any:
-        if task_context is not None and not bool(flyte.ctx()):
-            return task_context.copy().run(blocking, *args, **kwargs)
+        from ._flyte.context import context_of_only_task
+        from ._workflow.tool_calls import ToolCall
+
+        if not bool(flyte.ctx()) and (found := task_context or context_of_only_task()):
+            return found.copy().run(blocking, *args, **kwargs)
         if threading.current_thread().name == "flyte_syncify":
             raise InvalidParameter(
                 f"`{tool.name}` would block Flyte's event loop while it waits. Make it `async`, or call it with "
                 "`await asyncio.to_thread(...)`."
             )
-        # Imported here to keep `import flyteplugins.hitl` fast.
-        from ._workflow.tool_calls import ToolCall
-
         call = ToolCall(tool, args, kwargs)
         approved = _block_on(call.start)
         return call.result if approved is None else _block_on(call.finish, run(*approved.args, **approved.kwargs))
 
     @functools.wraps(tool.function)
     async def awaited(*args: Any, **kwargs: Any) -> Any:
-        if task_context is not None and not bool(flyte.ctx()):
-            return await task_context.copy().run(asyncio.create_task, awaited(*args, **kwargs))
+        from ._flyte.context import context_of_only_task
         from ._workflow.tool_calls import ToolCall
 
+        if not bool(flyte.ctx()) and (found := task_context or context_of_only_task()):
+            return await found.copy().run(asyncio.create_task, awaited(*args, **kwargs))
         call = ToolCall(tool, args, kwargs)
         approved = await call.start()
         return call.result if approved is None else await call.finish(await run(*approved.args, **approved.kwargs))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import tempfile
 from collections import Counter
@@ -10,6 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from .._concurrency import in_thread
 from .._storage.blobs import Blobs, ChangedWhileRead
 from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of
@@ -51,9 +51,9 @@ async def _stored(thing: object, number: int, blobs: Blobs) -> Attachment:
     # After a cancellation, the thread may still write here.
     with tempfile.TemporaryDirectory(prefix="hitl-show-", ignore_cleanup_errors=True) as folder:
         workspace = Workspace(folder=Path(folder), stem=f"shown-{number + 1}")
-        shown = await asyncio.to_thread(described, thing, workspace)
+        shown = await in_thread(described, thing, workspace)
         _check_words(shown)
-        draft = await asyncio.to_thread(drafted, shown, workspace)
+        draft = await in_thread(drafted, shown, workspace)
         files = []
         for each in draft.files:
             digest, size = await blobs.keep(each.content)

@@ -66,7 +66,7 @@ async def save_decisions(
     await service.authorize(request, proof)
     await service.check_open(request)
     # Validating 10,000 decisions takes a second.
-    decided = await asyncio.to_thread(_checked, request, decisions, withdrawn)
+    decided = await in_thread(_checked, request, decisions, withdrawn)
     # Validating it again would copy a decision for each of its items, before the size is checked.
     batch = Batch.model_construct(
         nonce=nonce_for(request.request_id, idempotency_key),

@@ -5,6 +5,8 @@ See `docs/explanation/flyte.md` for the facts about Flyte that this relies on.
 
 from __future__ import annotations
 
+import contextvars
+import gc
 import logging
 import os
 import secrets
@@ -12,11 +14,13 @@ import sys
 import threading
 from collections import Counter
 from dataclasses import dataclass, field
+from types import CoroutineType
 from urllib.parse import urlsplit
 
 import flyte
 import flyte.report
 import flyte.storage
+from flyte._task import AsyncFunctionTaskTemplate
 from flyte.models import ActionID, TaskContext
 
 from .._events.history import RequestHistory
@@ -109,6 +113,21 @@ def check_who_asks(settings: Settings) -> None:
             f"{' and '.join(missing)}. You need a store, such as s3://bucket/hitl, and the address of an app that "
             "uses it. Or ask in a task, which starts an app."
         )
+
+
+def context_of_only_task() -> contextvars.Context | None:
+    """For a thread that didn't inherit its task: the task that this process runs, if there is exactly one."""
+    if threading.current_thread() is threading.main_thread() or "flyte._internal.runtime.taskrunner" not in sys.modules:
+        return None
+    # Flyte has no list of running tasks, but it calls each task's function from this coroutine.
+    code = AsyncFunctionTaskTemplate.execute.__code__
+    frames = [each.cr_frame for each in gc.get_objects() if type(each) is CoroutineType and each.cr_code is code]
+    running = [frame.f_locals for frame in frames if frame is not None]
+    if len(running) != 1 or not {"ctx", "tctx"} <= running[0].keys():
+        return None
+    found = contextvars.copy_context()
+    found.run(running[0]["ctx"].replace_task_context(running[0]["tctx"]).__enter__)
+    return found
 
 
 def warn_if_task_is_lost(tool: str) -> None:

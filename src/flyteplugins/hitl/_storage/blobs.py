@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator
 from functools import partial
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import obstore
 
-from .._concurrency import in_daemon_thread
+from .._concurrency import in_daemon_thread, in_thread
 from ..errors import DamagedRecord
 from .local_folder import LocalFolder
 from .objects import ERRORS
@@ -56,7 +55,7 @@ class LargeObjects:
             if backend.folder is not None:
                 await in_daemon_thread(partial(backend.folder.write, path, chunks, overwrite=True))
             elif size <= PART_BYTES:
-                await obstore.put_async(backend.bulk, path, await asyncio.to_thread(b"".join, chunks))
+                await obstore.put_async(backend.bulk, path, await in_thread(b"".join, chunks))
             else:
                 parts = _read_in_threads(chunks)
                 await obstore.put_async(
@@ -148,7 +147,7 @@ async def _write(folder: LocalFolder, path: str, chunks: AsyncIterable[bytes]) -
 async def _read_in_threads(chunks: Iterable[bytes]) -> AsyncIterator[bytes]:
     """Reads each chunk in another thread, because a file may be on a slow disk."""
     iterator = iter(chunks)
-    while (chunk := await asyncio.to_thread(next, iterator, None)) is not None:
+    while (chunk := await in_thread(next, iterator, None)) is not None:
         yield chunk
 
 
@@ -165,7 +164,7 @@ class Blobs:
             OSError: The file can't be read.
             ChangedWhileRead: Something writes to the file.
         """
-        digest, size = await asyncio.to_thread(_measure, content)
+        digest, size = await in_thread(_measure, content)
         await self._objects.keep(_path(digest), _verified_chunks(content, digest), size)
         return digest, size
 

@@ -20,7 +20,7 @@ from pydantic import BaseModel, JsonValue
 from pydantic_core import PydanticSerializationError, to_json, to_jsonable_python
 
 from .._ask import Event, Labels
-from .._concurrency import Slots, background, check_obstore, in_daemon_thread
+from .._concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
 from .._content import store_attachments
 from .._events.answers import Validate, errors_of
 from .._events.history import RequestHistory
@@ -204,7 +204,7 @@ async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None
     settings = Settings.from_environment()
     answer: AnswerSpec[Any]
     if is_frame_type(data_type):
-        answer = await asyncio.to_thread(frame_spec, data_type, None if initial is UNSET else initial)
+        answer = await in_thread(frame_spec, data_type, None if initial is UNSET else initial)
     else:
         answer = spec_for(data_type, labels=labels, max_characters=settings.max_characters)
     # The user's own types may block or call Flyte, so they can't run on this loop. It may be Flyte's.

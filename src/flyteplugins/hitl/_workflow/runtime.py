@@ -18,7 +18,7 @@ from concurrent import futures
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .._concurrency import Once, background, has_flyte_loop, run_to_end
+from .._concurrency import Once, background, has_flyte_loop, in_thread, run_to_end
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
 from .._events.service import Service
@@ -353,7 +353,7 @@ class ProcessRuntime(Runtime):
         recorded = await self.service.store.read(path, Endpoint)
         # The first question picks the port. The next one may have a key, and a link from an earlier process.
         earlier = recorded or await self.service.store.read(endpoint_path(context.SCRIPT), Endpoint)
-        app = await asyncio.to_thread(self._embedded, earlier.port if earlier else None)
+        app = await in_thread(self._embedded, earlier.port if earlier else None)
         if recorded is None or recorded.port != app.port:
             await self.service.store.overwrite(path, Endpoint(nonce=new_nonce(), port=app.port))
         return app.endpoint

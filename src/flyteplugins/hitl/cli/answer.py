@@ -11,6 +11,7 @@ from typing import Any
 
 import rich_click as click
 
+from .._concurrency import in_thread
 from .._events.answers import Check, Submission, already_closed, local_responder, reasons_in_words
 from .._events.links import Credentials
 from .._events.uploads import file_field
@@ -232,8 +233,8 @@ async def _upload(session: Session, request: Request, field: FileField, path: Pa
 
 
 async def _chunks(path: Path) -> AsyncIterator[bytes]:
-    with await asyncio.to_thread(path.open, "rb") as file:
-        while chunk := await asyncio.to_thread(file.read, _CHUNK_BYTES):
+    with await in_thread(lambda: path.open("rb")) as file:
+        while chunk := await in_thread(file.read, _CHUNK_BYTES):
             yield chunk
 
 

@@ -21,7 +21,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from .._concurrency import run_to_end
+from .._concurrency import in_thread, run_to_end
 from .._events.answers import Check, reasons_in_words
 from .._events.deliveries import deliveries_of
 from .._events.inbox import OpenRequests, open_requests
@@ -314,7 +314,7 @@ async def open_(session: Session, request_id: str, endpoint: str | None) -> int:
     """Open a question's form in your browser."""
     request = await find_request(session, request_id)
     url = await _form_url(session, request, endpoint)
-    is_open = await asyncio.to_thread(webbrowser.open, url)
+    is_open = await in_thread(webbrowser.open, url)
     if session.terminal.as_json:
         session.terminal.print_json({"request_id": request.request_id, "url": url, "is_open": is_open})
     elif not is_open:

@@ -22,7 +22,7 @@ from flyte.errors import RuntimeUserError
 from pydantic import SecretBytes, SecretStr
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 
-from .._concurrency import in_daemon_thread
+from .._concurrency import in_daemon_thread, in_thread
 from .._events.answers import Check, Submission
 from .._events.links import Credentials, FormLink
 from .._events.service import Service
@@ -361,7 +361,7 @@ class AnsweringRuntime(Runtime):
 async def _submitted_value(spec: AnswerSpec[Any], value: Any, request: Request, uploads: Uploads) -> Any:
     """Converts an answer to JSON, and uploads its files."""
     if isinstance(spec, FrameSpec):
-        return await asyncio.to_thread(_frame_edits, spec.table, value) if is_frame_type(type(value)) else value
+        return await in_thread(_frame_edits, spec.table, value) if is_frame_type(type(value)) else value
     if isinstance(spec, PydanticSpec):
         # It may be JSON already, or a value to reject, and custom types can raise any error.
         with contextlib.suppress(Exception):
@@ -401,7 +401,7 @@ def _file_in(value: Any) -> Path | bytes | None:
 
 async def _upload(request: Request, uploads: Uploads, file: Path | bytes) -> str:
     try:
-        content = file if isinstance(file, bytes) else await asyncio.to_thread(file.read_bytes)
+        content = file if isinstance(file, bytes) else await in_thread(file.read_bytes)
     except OSError as error:
         raise _invalid(f"Could not read the file: {error}.") from None
 
