@@ -12,7 +12,7 @@ from pydantic import Field
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl import testing
 from tests.support.scripts import REPOSITORY
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.pages import answer_form
+from tests.support.parsed_html import ParsedHtml
 from tests.support.scripts import SCRIPTS, Link, running_script
-from tests.unit.parsed_html import ParsedHtml
 
 pytestmark = pytest.mark.slow
 

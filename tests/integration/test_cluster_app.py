@@ -21,7 +21,7 @@ import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import AppUnavailable, InvalidParameter, StoreRefused
 from tests.support.flyte_backend import ACTIVE, FAILED, STOPPED, AppService, Spec, flyte_backend
 from tests.support.stores import RunningStore, rclone, use_env
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 pytestmark = pytest.mark.slow
 

@@ -22,8 +22,8 @@ from tests.support.flyte_backend import DEPLOYING, FAILED, AppService, flyte_bac
 from tests.support.sites import local_app
 from tests.support.stores import RunningStore, use_env
 from tests.support.stub_servers import fixed_server
+from tests.support.task_contexts import entered, task_context
 from tests.support.time_limits import shorten
-from tests.unit.task_contexts import entered, task_context
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 

@@ -21,7 +21,7 @@ from flyteplugins.hitl._concurrency import background
 from flyteplugins.hitl._workflow import runtime
 from tests.support.cli import hitl as command
 from tests.support.flyte_backend import Condition, RunService, flyte_backend
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 
 class Task:

@@ -17,7 +17,7 @@ from flyteplugins.hitl.errors import DamagedRecord
 from tests.promises.events import flyte_hitl, send_json
 from tests.support.records import read_record, request_path, write_record
 from tests.support.stores import open_store, read_objects
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 WAIT_SECONDS = 30.0
 OTHER_ID = "b" * 26

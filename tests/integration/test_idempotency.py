@@ -18,7 +18,7 @@ from tests.support.apps import running_app
 from tests.support.pages import parse_problem
 from tests.support.records import SOME_TIME, write_record
 from tests.support.sites import LocalApp, local_app
-from tests.unit.task_contexts import ACTION, entered, task_context
+from tests.support.task_contexts import ACTION, entered, task_context
 
 Attempt = Callable[..., AbstractContextManager[object]]
 

@@ -20,7 +20,7 @@ import pytest
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.support.scripts import SCRIPTS
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 pytestmark = pytest.mark.slow
 

@@ -18,7 +18,7 @@ from flyteplugins.hitl.errors import AppUnavailable, StoreUnavailable
 from tests.support.flyte_backend import AppService, flyte_backend
 from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
 from tests.support.stores import RunningStore, use_env
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 

@@ -39,7 +39,7 @@ from tests.support.proxies import FaultProxy
 from tests.support.records import change_question, read_record, request_path, write_record
 from tests.support.scripts import Link
 from tests.support.stores import object_versions, open_store
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page

@@ -6,7 +6,7 @@ import pytest
 
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.store import Store
-from tests.support.questions import FakeClock
+from tests.unit.questions import FakeClock
 
 
 @pytest.fixture

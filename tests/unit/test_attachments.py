@@ -34,8 +34,8 @@ from flyteplugins.hitl._storage.records import Attachment
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.support.browser import browser_path
 from tests.support.files import GIF, HTML, MP4, PDF, SVG, png, wav
-from tests.support.questions import question
 from tests.unit.attachments import draft, draft_error, file_content, preview_json, with_attachments
+from tests.unit.questions import question
 
 
 def test_each_class_has_a_converter() -> None:

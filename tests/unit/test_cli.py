@@ -23,8 +23,8 @@ from flyteplugins.hitl.cli import hitl as group
 from flyteplugins.hitl.cli.answer import FormPrompter
 from flyteplugins.hitl.cli.questions import first_line, format_duration
 from flyteplugins.hitl.cli.session import ExitCode, Terminal, exit_code_of
-from tests.support.questions import make_request
 from tests.support.scripts import REPOSITORY
+from tests.unit.questions import make_request
 
 CONTEXT = click.Context(group)
 COMMANDS = [command for name in group.list_commands(CONTEXT) if (command := group.get_command(CONTEXT, name))]

@@ -13,7 +13,7 @@ from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
 from flyteplugins.hitl.cli import doctor
 from flyteplugins.hitl.errors import RequestClosed, StoreUnavailable
-from tests.support.questions import answer_request, create_request, question
+from tests.unit.questions import answer_request, create_request, question
 
 pytestmark = pytest.mark.asyncio
 

@@ -8,7 +8,7 @@ from flyteplugins.hitl._events.links import Credentials, FormLink, Links
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.records import Request
 from flyteplugins.hitl.errors import AccessDenied
-from tests.support.questions import create_request
+from tests.unit.questions import create_request
 
 
 def credentials(request: Request, links: Links, *, token: bool | None, path: bool | None) -> Credentials:

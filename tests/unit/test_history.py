@@ -11,7 +11,7 @@ import pytest
 
 from flyteplugins.hitl._events.history import OriginRequests, RequestHistory
 from flyteplugins.hitl._storage.records import Request
-from tests.support.questions import ORIGIN, FakeClock, question
+from tests.unit.questions import ORIGIN, FakeClock, question
 
 
 def request(request_id: str, *, name: str = "review", turn: int = 1, key: str | None = None) -> Request:

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from flyteplugins.hitl._content.markdown import render_markdown
-from tests.unit.parsed_html import ParsedHtml
+from tests.support.parsed_html import ParsedHtml
 
 TAGS = {
     *("p", "br", "hr", "h1", "h2", "h3", "h4", "h5", "h6", "blockquote", "ul", "ol", "li"),

@@ -10,7 +10,7 @@ from flyteplugins.hitl._events.inbox import ALL_QUESTIONS, InboxFilter, closed_r
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.records import Origin, Request, Response
 from flyteplugins.hitl._storage.store import Store
-from tests.support.questions import FakeClock, answer_request, create_request, question
+from tests.unit.questions import FakeClock, answer_request, create_request, question
 
 pytestmark = pytest.mark.asyncio
 

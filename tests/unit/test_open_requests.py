@@ -14,7 +14,7 @@ from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow import runtime
 from flyteplugins.hitl._workflow.runtime import OwnRequests
 from flyteplugins.hitl.errors import FieldError, StoreUnavailable
-from tests.support.questions import answer_request, create_request, question, submit_for_validation
+from tests.unit.questions import answer_request, create_request, question, submit_for_validation
 
 GRACE = 0.05
 

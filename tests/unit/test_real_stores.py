@@ -16,10 +16,10 @@ from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage import objects
 from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.errors import StoreRefused, StoreUnavailable
-from tests.support.fake_stores import FsyncRecorder, Note, note
 from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
-from tests.support.questions import create_request
 from tests.support.stores import RunningStore, open_store, rclone, use_env
+from tests.unit.fake_stores import FsyncRecorder, Note, note
+from tests.unit.questions import create_request
 
 pytestmark = pytest.mark.asyncio
 

@@ -31,7 +31,7 @@ from flyteplugins.hitl._storage.records import (
 )
 from flyteplugins.hitl._types import Channel, Status
 from flyteplugins.hitl.errors import DamagedRecord, FieldError
-from tests.support.questions import ORIGIN, question
+from tests.unit.questions import ORIGIN, question
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc)
 DEADLINE = NOW + timedelta(hours=1)

@@ -18,10 +18,10 @@ from flyteplugins.hitl._flyte.report import REPORT_TAB, show_in_report
 from flyteplugins.hitl._storage.records import Question, Response
 from flyteplugins.hitl.show import Image
 from tests.support.files import png
-from tests.support.questions import answer_request, create_request, question
+from tests.support.parsed_html import ParsedHtml
+from tests.support.task_contexts import entered, task_context
 from tests.unit.attachments import save_attachments, with_attachments
-from tests.unit.parsed_html import ParsedHtml
-from tests.unit.task_contexts import entered, task_context
+from tests.unit.questions import answer_request, create_request, question
 
 ATTACKS = [
     '"><img src=x onerror=alert(1)>',

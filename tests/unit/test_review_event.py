@@ -17,7 +17,7 @@ from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.records import Fallback
 from flyteplugins.hitl._workflow.runtime import current_runtime
 from flyteplugins.hitl.errors import InvalidParameter
-from tests.support.questions import (
+from tests.unit.questions import (
     FakeClock,
     create_request,
     credentials,

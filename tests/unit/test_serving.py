@@ -22,7 +22,7 @@ from flyteplugins.hitl._flyte.env import app_environment, app_variables
 from flyteplugins.hitl._flyte.serving import Definition, FlyteApp, ServedApp, app_name, definition_of
 from flyteplugins.hitl._settings import Settings
 from tests.support.flyte_backend import ACTIVE, DEPLOYING, FAILED, STOPPED, AppService, flyte_backend
-from tests.unit.task_contexts import entered, task_context
+from tests.support.task_contexts import entered, task_context
 
 pytestmark = pytest.mark.slow
 

@@ -15,7 +15,7 @@ from flyteplugins.hitl._storage import objects
 from flyteplugins.hitl._storage.objects import Backend, folder_at, url_problem, without_secrets
 from flyteplugins.hitl._storage.store import AppendOnlyLog, Store
 from flyteplugins.hitl.errors import InvalidParameter, StoreUnavailable
-from tests.support.fake_stores import Note, note
+from tests.unit.fake_stores import Note, note
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from flyteplugins.hitl._storage.records import Request, Response
 from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl.errors import InvalidAnswer
-from tests.support.questions import create_request, question
+from tests.unit.questions import create_request, question
 
 
 def form(value: str = "yes", **fields: Any) -> Submission:

@@ -14,8 +14,8 @@ from playwright.sync_api import Page
 from flyteplugins.hitl._forms.frames import FrameTable, read_changes, table_of
 from flyteplugins.hitl.app.rendering import STATIC_VERSION
 from tests.support.browser import running_browser, watched_page
-from tests.support.frames import pandas_frames, polars_frames, sent_changes
 from tests.support.sites import local_app
+from tests.unit.frames import pandas_frames, polars_frames, sent_changes
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from flyteplugins.hitl._flyte import context as flyte_context
 from flyteplugins.hitl._flyte.context import Attempt
 from flyteplugins.hitl._storage.records import Origin
 from flyteplugins.hitl.errors import InvalidParameter
-from tests.unit.task_contexts import ACTION, entered, task_context
+from tests.support.task_contexts import ACTION, entered, task_context
 
 
 class TestOrigin:

@@ -14,7 +14,7 @@ from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow.terminal import TerminalReply, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer
-from tests.support.questions import create_request, question
+from tests.unit.questions import create_request, question
 
 pytestmark = pytest.mark.asyncio
 

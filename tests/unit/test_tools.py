@@ -29,7 +29,7 @@ from flyteplugins.hitl.testing import (
     never,
     rejected,
 )
-from tests.unit.task_contexts import ACTION, entered, task_context
+from tests.support.task_contexts import ACTION, entered, task_context
 
 AGAIN = "This may have run already. Run it again?"
 Attempt = Callable[..., Any]

@@ -14,7 +14,7 @@ from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.values import FormEntries, InvalidValue
 from flyteplugins.hitl._types import Upload
 from flyteplugins.hitl.errors import InvalidParameter
-from tests.support.questions import question
+from tests.unit.questions import question
 
 ID, OTHER_ID = "a" * 26, "b" * 26
 

@@ -25,7 +25,7 @@ from flyteplugins.hitl.errors import (
     StoreUnavailable,
     TooManyAnswers,
 )
-from tests.support.questions import FakeClock, create_request, question, submit_for_validation
+from tests.unit.questions import FakeClock, create_request, question, submit_for_validation
 
 pytestmark = pytest.mark.asyncio
 

@@ -15,8 +15,8 @@ from flyteplugins.hitl._events.history import RequestHistory
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import LONGEST_INTERVAL, POLL_SECONDS, Wait, Waiter
 from flyteplugins.hitl._storage.records import Origin, Request, Response
-from tests.support.fake_stores import SameLoop, SimulatedBackend, in_virtual_time, simulated_service
-from tests.support.questions import ORIGIN, FakeClock, answer_request, create_request, question
+from tests.unit.fake_stores import SameLoop, SimulatedBackend, in_virtual_time, simulated_service
+from tests.unit.questions import ORIGIN, FakeClock, answer_request, create_request, question
 
 INTERVAL = 5.0
 

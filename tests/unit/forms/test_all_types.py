@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from flyteplugins.hitl._forms.spec import AnswerSpec, spec_for
 from flyteplugins.hitl._forms.values import ROOT, FormEntries, InvalidValue
-from tests.support.answer_types import schema_errors
 from tests.support.shapes import JSON, SHAPES, plain_json
+from tests.unit.answer_types import schema_errors
 
 SPECS: dict[str, AnswerSpec[Any]] = {
     name: spec_for(shape.data_type, max_characters=1000) for name, shape in SHAPES.items()

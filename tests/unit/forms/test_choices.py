@@ -18,8 +18,8 @@ from flyteplugins.hitl._forms.choices import has_plain_labels, parse_decision
 from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.values import InvalidValue
 from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
-from tests.support.answer_types import AnswerForm, form_data, is_same
 from tests.support.shapes import Add, Cat, Colour, Dog, Expression, Item, Mode, Odd, Pet, Rank, Tree
+from tests.unit.answer_types import AnswerForm, form_data, is_same
 
 
 class TestChoice:

@@ -11,8 +11,8 @@ import pytest
 from annotated_types import Len
 from pydantic import BaseModel, Field
 
-from tests.support.answer_types import AnswerForm, form_data
 from tests.support.shapes import Address, Aliased, Cat, Invoice, Mode, Open, Partial, Point
+from tests.unit.answer_types import AnswerForm, form_data
 
 
 @dataclass

@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import NaiveDatetime, TypeAdapter
 
-from tests.support.answer_types import AnswerForm
-from tests.support.questions import initial_json
+from tests.unit.answer_types import AnswerForm
+from tests.unit.questions import initial_json
 
 
 class TestDate:

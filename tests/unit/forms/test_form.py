@@ -12,8 +12,8 @@ from pydantic import BaseModel, Field, SecretStr
 from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.values import FormEntries, InvalidValue
 from flyteplugins.hitl._types import Change
-from tests.support.answer_types import AnswerForm, form_data
 from tests.support.shapes import Invoice, Login
+from tests.unit.answer_types import AnswerForm, form_data
 
 
 def test_the_stored_schema_is_enough() -> None:

@@ -31,7 +31,7 @@ from flyteplugins.hitl._forms.frames import (
 from flyteplugins.hitl._forms.values import InvalidValue, format_path
 from flyteplugins.hitl._types import FrameChange
 from flyteplugins.hitl.errors import DamagedRecord, InvalidParameter
-from tests.support.frames import TEXT, ZONE, pandas_frames, polars_frames, sent_changes
+from tests.unit.frames import TEXT, ZONE, pandas_frames, polars_frames, sent_changes
 
 
 class TestPandas:

@@ -27,7 +27,7 @@ from pydantic import (
 
 from flyteplugins.hitl import Upload
 from flyteplugins.hitl.errors import UnsupportedType
-from tests.support.answer_types import AnswerForm
+from tests.unit.answer_types import AnswerForm
 
 
 class WithModelValidator(BaseModel):

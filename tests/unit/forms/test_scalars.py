@@ -12,7 +12,7 @@ import pytest
 from pydantic import UUID4, AnyUrl, BaseModel, EmailStr, Field, HttpUrl, JsonValue, SecretStr, StringConstraints
 
 from flyteplugins.hitl._forms.scalars import MAX_INT_DIGITS
-from tests.support.answer_types import AnswerForm, is_same
+from tests.unit.answer_types import AnswerForm, is_same
 
 INT, FLOAT, STR, DECIMAL, ANY = (AnswerForm(kind, max_characters=200_000) for kind in (int, float, str, Decimal, Any))
 

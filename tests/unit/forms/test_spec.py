@@ -17,9 +17,9 @@ from flyteplugins.hitl._forms.spec import spec_for
 from flyteplugins.hitl._forms.values import InvalidValue
 from flyteplugins.hitl._types import register
 from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
-from tests.support.answer_types import AnswerForm, is_same
-from tests.support.questions import fallback_json, initial_json
 from tests.support.shapes import Colour, Invoice, Item, Login, Rank
+from tests.unit.answer_types import AnswerForm, is_same
+from tests.unit.questions import fallback_json, initial_json
 
 
 def spec(data_type: Any) -> Any:

@@ -1,10 +1,8 @@
-"""Create and answer questions, reviews and tables, with defaults for everything that a test doesn't care about."""
+"""Create and answer questions and reviews, with defaults for everything that a test doesn't care about."""
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -16,12 +14,9 @@ from flyteplugins.hitl._events.history import RequestHistory
 from flyteplugins.hitl._events.links import Credentials
 from flyteplugins.hitl._events.reviews import ReviewState, chunk_refs, split_items
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._events.uploads import kept_table
 from flyteplugins.hitl._forms.containers import review_schema
-from flyteplugins.hitl._forms.frames import FrameSpec, frame_spec
 from flyteplugins.hitl._forms.spec import AnswerSpec, spec_for
 from flyteplugins.hitl._forms.values import ROOT, FormEntries
-from flyteplugins.hitl._storage.blobs import Blobs
 from flyteplugins.hitl._storage.records import (
     Fallback,
     Initial,
@@ -33,7 +28,6 @@ from flyteplugins.hitl._storage.records import (
     Response,
     Review,
 )
-from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl._types import Channel
 
 
@@ -237,21 +231,3 @@ async def submit_review(service: Service, request: Request, **submission: Any) -
 
 async def credentials(service: Service, request: Request) -> Credentials:
     return Credentials(token=(await service.links()).token(request.request_id))
-
-
-@dataclass(frozen=True)
-class TableQuestion:
-    """A question that asks for a data frame, and the type of its answer."""
-
-    question: Question
-    answer: FrameSpec
-
-
-def table_question(store: Store, frame: Any, *, name: str = "readings") -> TableQuestion:
-    """Stores the table of a frame, and returns the question that asks for corrections."""
-    answer = frame_spec(type(frame), frame)
-    stored = asyncio.run(kept_table(answer.table, Blobs(store)))
-    content = Question(
-        name=name, prompt="Please correct it.", data_type=answer.name, answer_schema=answer.schema, table=stored
-    )
-    return TableQuestion(content, answer)
