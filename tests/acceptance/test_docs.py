@@ -129,7 +129,7 @@ def test_the_examples_in_the_pages_are_up_to_date() -> None:
 
 
 def test_the_example_of_a_test_passes() -> None:
-    plugin = ["-p", "no:cacheprovider", "--disable-plugin-autoload", "-p", "asyncio", "-p", "flyteplugins._hitl_pytest"]
+    plugin = ["-p", "no:cacheprovider", "--disable-plugin-autoload", "-p", "asyncio", "-p", "hitl"]
     command = [sys.executable, "-m", "pytest", "-c", os.devnull, *plugin, str(ROOT / "examples" / "test_approval.py")]
     subprocess.run(command, check=True, timeout=90)
 

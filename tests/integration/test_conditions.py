@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any, Literal
 
 import pytest
@@ -17,19 +16,18 @@ from markdown_it import MarkdownIt
 from pydantic import SecretStr
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._concurrency import background
-from flyteplugins.hitl._workflow import runtime
 from tests.support.cli import hitl as command
 from tests.support.flyte_backend import Condition, RunService, flyte_backend
 from tests.support.task_contexts import entered, task_context
+from tests.support.task_process import TaskProcess
 
 
-class Task:
+class Task(TaskProcess):
     """A task on a cluster, in this process."""
 
-    def __init__(self, flyte: RunService, folder: Path) -> None:
+    def __init__(self, flyte: RunService, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        super().__init__(monkeypatch)
         self.flyte = flyte
-        self.exit_handlers: list[Callable[[], None]] = []
         self._folder = folder
         self._context = task_context(folder, mode="remote")
 
@@ -45,15 +43,8 @@ class Task:
 
     def kill(self) -> None:
         """Ends the attempt without any cleanup. The next question comes from a new one."""
-        background.stop(30)
-        runtime._runtimes.clear()
-        self.exit_handlers.clear()
+        super().kill()
         self._context = task_context(self._folder, mode="remote")
-
-    def exit(self) -> None:
-        for handler in self.exit_handlers:
-            handler()
-        self.kill()
 
 
 @pytest.fixture
@@ -63,10 +54,7 @@ def task(local_store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> I
     monkeypatch.setenv("FLYTE_HITL_ENDPOINT", "https://hitl.example.org")
     monkeypatch.setenv("FLYTE_HITL_CHECK_ENDPOINT", "false")
     with flyte_backend() as backend:
-        task = Task(backend.runs, tmp_path)
-        monkeypatch.setattr(runtime, "_runtimes", {})
-        monkeypatch.setattr(runtime, "atexit", SimpleNamespace(register=task.exit_handlers.append))
-        monkeypatch.setattr(runtime, "delete_process_lock", lambda: None)  # Other tests share this process.
+        task = Task(backend.runs, tmp_path, monkeypatch)
         yield task
         task.kill()
 

@@ -16,8 +16,8 @@ import pytest
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
-PLUGIN = ("--disable-plugin-autoload", "-p", "asyncio", "-p", "flyteplugins._hitl_pytest")
-"""Loads the plugin by its module, because its entry point may not be installed. Other plugins take seconds."""
+PLUGIN = ("--disable-plugin-autoload", "-p", "asyncio", "-p", "hitl")
+"""Loads only two plugins, because the others take seconds."""
 
 SUITE = """
 import asyncio
@@ -317,8 +317,8 @@ def test_invalid_marker(tmp_path: Path) -> None:
 LOADED = """
 import sys
 
-def test_nothing_is_loaded():
-    assert "flyteplugins._hitl_pytest" in sys.modules
+def test_nothing_is_loaded(request):
+    assert request.config.pluginmanager.has_plugin("hitl")
     assert not {"flyte", "flyteplugins.hitl", "pydantic"} & set(sys.modules)
 """
 
@@ -351,4 +351,4 @@ def installed(tmp_path: Path) -> str:
 def test_entry_point(tmp_path: Path, installed: str) -> None:
     run = pytest_run(tmp_path, ENTRY_POINT, "-s", "--assert=plain", "-p", "no:schemathesis", path=installed)
 
-    assert "The plugin is <module 'flyteplugins._hitl_pytest'" in run.output
+    assert "The plugin is <module 'flyteplugins." in run.output

@@ -47,9 +47,7 @@ def test_declares_the_plugins_for_flyte_and_pytest(wheel: Path) -> None:
 
     declared = PathDistribution(information).entry_points
 
-    assert {(each.group, each.name): each.value for each in declared} == {
-        ("flyte.plugins.cli.commands", "hitl"): "flyteplugins.hitl.cli:hitl",
-        ("pytest11", "hitl"): "flyteplugins._hitl_pytest",
-    }
-    for each in declared:
-        each.load()
+    loaded = {(each.group, each.name): each.load() for each in declared}
+    assert loaded.pop(("flyte.plugins.cli.commands", "hitl")).name == "hitl"
+    assert hasattr(loaded.pop(("pytest11", "hitl")), "pytest_addoption")
+    assert not loaded

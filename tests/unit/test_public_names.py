@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -69,3 +70,17 @@ def test_lazily_imported_modules_of_flyte_stay_unloaded() -> None:
     )
 
     assert done.stdout == "False\n"
+
+
+def test_only_unit_tests_name_private_modules() -> None:
+    """Finds what ruff's list of banned imports can't: new modules, targets of `monkeypatch`, and scripts in strings."""
+    tests = Path(__file__).parents[1]
+    private = re.compile(
+        r"\bhitl(\._[a-z]| import _[a-z]|\.app(\.| import )|\.testing\.runtime)|flyteplugins\.hitl\.cli\."
+    )
+
+    found = {
+        file.relative_to(tests).as_posix() for file in tests.rglob("*.py") if private.search(file.read_text("utf-8"))
+    }
+
+    assert {name for name in found if not name.startswith("unit/")} == {"support/sites.py", "support/task_process.py"}

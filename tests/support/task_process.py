@@ -1,0 +1,32 @@
+"""Simulate the end of a task's process, for tasks that run in the process of the tests."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from types import SimpleNamespace
+
+import pytest
+
+from flyteplugins.hitl._concurrency import background
+from flyteplugins.hitl._workflow import runtime
+
+
+class TaskProcess:
+    """Owns all questions that are asked until the test ends. After it has ended, the next question starts a new one."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self._exit_handlers: list[Callable[[], None]] = []
+        monkeypatch.setattr(runtime, "_runtimes", {})
+        monkeypatch.setattr(runtime, "atexit", SimpleNamespace(register=self._exit_handlers.append))
+        monkeypatch.setattr(runtime, "delete_process_lock", lambda: None)  # Other tests share this process.
+
+    def kill(self) -> None:
+        """Ends without any cleanup."""
+        background.stop(30)
+        runtime._runtimes.clear()
+        self._exit_handlers.clear()
+
+    def exit(self) -> None:
+        for handler in self._exit_handlers:
+            handler()
+        self.kill()
