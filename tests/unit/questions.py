@@ -129,12 +129,6 @@ async def create_request(
     return request
 
 
-async def all_requests(service: Service) -> list[Request]:
-    """Reads all requests in a store."""
-    found = [await service.store.read(path, Request) async for path in service.store.paths("requests")]
-    return [request for request in found if request is not None]
-
-
 async def answer_request(service: Service, request: Request, value: object = "true", **submission: Any) -> Response:
     """Answers a question. A text is submitted by form, and everything else as JSON."""
     result = await _submit(service, request, value, submission)
@@ -192,20 +186,6 @@ def review_question(
         ),
         chunks,
     )
-
-
-async def create_review(
-    service: Service,
-    items: Sequence[Any],
-    data_type: Any = bool,
-    *,
-    origin: Origin = ORIGIN,
-    timeout_seconds: float | None = 3600,
-    **content: Any,
-) -> Request:
-    question, chunks = review_question(items, data_type, **content)
-    await service.review_items.put(chunks)
-    return await create_request(service, question, origin=origin, timeout_seconds=timeout_seconds)
 
 
 async def save_decisions(
