@@ -53,7 +53,7 @@ class Markers:
 
     async def open(self, request: Request) -> None:
         """Lists a question as open."""
-        if await _succeeds(self._store.write_bytes(_open_path(request))):
+        if await _succeeds(self._store.write_bytes, _open_path(request)):
             self._missing.pop(request.request_id, None)
         else:
             self._missing[request.request_id] = request
@@ -65,13 +65,13 @@ class Markers:
     async def close(self, request: Request, response: Response) -> None:
         """Moves a question to the closed ones of its run and of the store. If that fails, the next reader does it."""
         paths = (_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id()))
-        if all(await asyncio.gather(*(_succeeds(self._store.write_bytes(path)) for path in paths))):
-            await _succeeds(self._store.delete(_open_path(request)))
+        if all(await asyncio.gather(*(_succeeds(self._store.write_bytes, path) for path in paths))):
+            await _succeeds(self._store.delete, _open_path(request))
 
 
-async def _succeeds(write: Awaitable[None]) -> bool:
+async def _succeeds(write: Callable[[str], Awaitable[None]], path: str) -> bool:
     try:
-        await within(_WRITE_SECONDS, write)
+        await within(_WRITE_SECONDS, write(path))
     except (StoreUnavailable, asyncio.TimeoutError) as error:
         logger.debug("Could not update the inbox: %s", error)
         return False
