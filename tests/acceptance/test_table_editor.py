@@ -133,6 +133,18 @@ def clipboard(page: Page, text: str) -> None:
     page.evaluate("text => navigator.clipboard.writeText(text)", text)
 
 
+def test_categories_that_differ_by_a_space_stay_different(browser: Browser) -> None:
+    frame = pd.DataFrame({"city": pd.Categorical(["Rome"], categories=["Rome", "Paris ", "Paris"])})
+    with open_table(frame) as table, watched_page(browser, table.app.endpoint) as watched:
+        page = watched.page
+        load(page, table)
+        cell(page, 0, 0).dblclick()
+        cell(page, 0, 0).locator("select").select_option(value="Paris ")
+        press(page, "Enter")
+        sent(page, table)
+        assert table.result["city"].tolist() == ["Paris "]
+
+
 def test_type_into_cells(table: EditedTable, page: Page) -> None:
     typed: list[tuple[int, str, object]] = [
         (ORDER, "-42", -42),

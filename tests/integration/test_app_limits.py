@@ -119,6 +119,25 @@ def test_hidden_values_count_too(site: Site, data_type: Any, value: object, stat
     assert "too many values" in parse_problem(site.send_json(site.ask(data_type), value), status)["detail"]
 
 
+def test_validation_stops_after_more_choices_than_there_are(site: Site) -> None:
+    reply = site.send_json(site.ask(list[Country]), [249] * 251 + ["never read"])
+    assert "appears twice" in parse_problem(reply, 422)["detail"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the statistics of another process")
+def test_answer_does_not_load_the_earlier_ones_that_wait_for_validation(site: Site) -> None:
+    link = site.ask(list[str], validate=bool)
+    for _ in range(2):
+        assert site.send_json(link, ["x" * 1_000] * 3_000).status_code == 202
+    before = bytes_read_by(site)
+    assert site.send_json(link, ["short"]).status_code == 202
+    assert bytes_read_by(site) - before < 3 * MB
+
+
+def bytes_read_by(site: Site) -> int:
+    return int(Path(f"/proc/{site.pid}/io").read_text().split()[1])
+
+
 def test_review_only_saves_what_can_be_submitted(site: Site) -> None:
     link = site.review(range(3_000), Wide, allow_partial=True)
     access = {"request_id": link.request_id, "token": link.token}

@@ -331,7 +331,11 @@ class ChoicesType(OneFieldType):
         return super().matches(node) and ChoiceType.matches(node.child(node["items"]))
 
     def parse_json(self, value: object) -> JsonValue:
-        return super().parse_json(_read_list(value) if isinstance(value, str) else value)
+        content = _read_list(value) if isinstance(value, str) else value
+        if isinstance(content, list):
+            # One more is enough to find a repeated or unknown choice. Each is compared with all options.
+            content = content[: len(self.item.options) + 1]
+        return super().parse_json(content)
 
     def field(self, context: FieldContext) -> FormField:
         fewest, most = self.node.least_count, self.node.greatest_count
