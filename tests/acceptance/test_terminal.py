@@ -62,10 +62,11 @@ def test_answer_in_the_terminal(tmp_path: Path) -> None:
         script.type("y\n")
         script.wait_for_success()
 
-    asked, prompt, link, _, typed, answered, printed = filter(None, script.lines)
+    asked, prompt, link, inbox, _, typed, answered, printed = filter(None, script.lines)
     assert re.fullmatch(r"“bool” is waiting for an answer until (\w{3} )?\d\d:\d\d:", asked)
     assert prompt == "  What do *you* think?\N{REPLACEMENT CHARACTER}[31m"
     assert link.startswith("http://127.0.0.1:")
+    assert inbox.startswith("All questions of this run: http://127.0.0.1:")
     assert typed == "y"
     assert re.fullmatch(r"“bool” was answered: Approve \(.+ on this machine, \d\d:\d\d\)", answered)
     assert re.fullmatch("answer bool True .+ on this machine terminal", printed)

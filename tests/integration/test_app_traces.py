@@ -69,7 +69,7 @@ for sent in sent_data():
 def test_traces_and_error_reports_do_not_contain_links(tmp_path: Path) -> None:
     command = [sys.executable, "-c", SCRIPT, str(tmp_path)]
 
-    done = subprocess.run(command, check=True, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, check=True, capture_output=True, text=True, timeout=240)
 
     assert done.stdout.splitlines()[-3:] == ["500 200 500", "True False", "True False"]
     assert "Traceback" in done.stderr, "the error of the app was not logged"

@@ -98,7 +98,7 @@ async def test_content_that_does_not_match_its_hash_is_rejected(store_url: str) 
     digest, _ = await blobs.keep(sample_bytes(1000))
     open_store(store_url).put(f"attachments/{digest}", b"x" * 1000)
 
-    with pytest.raises(DamagedRecord, match="has changed"):
+    with pytest.raises(DamagedRecord, match="was changed by another program"):
         await blobs.whole(digest, 1000)
 
 
@@ -165,4 +165,7 @@ async def test_a_stream_survives_a_network_error(s3_server: RunningStore) -> Non
 async def test_other_programs_can_find_an_upload(tmp_path: Path) -> None:
     assert Store.at(str(tmp_path)).backend.url_of(PATH) == str(tmp_path / PATH)
     assert Store.at("s3://key:secret@bucket/hitl/").backend.url_of(PATH) == f"s3://bucket/hitl/{PATH}"
-    assert Store.at("az://container/hitl").backend.url_of(PATH) == f"abfs://container/hitl/{PATH}"
+    assert (
+        Store.at("az://container/hitl", options={"config": {"account_name": "account"}}).backend.url_of(PATH)
+        == f"abfs://container/hitl/{PATH}"
+    )

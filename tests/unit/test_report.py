@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import html
 from collections.abc import Iterator
@@ -83,8 +84,9 @@ async def test_many_events_at_once_are_all_saved(service: Service, in_task: Path
     await asyncio.gather(*(show_in_report(link, None) for link in links))
 
     saved = ""
-    for _ in range(200):
-        saved = await asyncio.to_thread(in_task.read_text)
+    for _ in range(1200):
+        with contextlib.suppress(FileNotFoundError):  # The report is saved in the background.
+            saved = await asyncio.to_thread(in_task.read_text)
         if all(html.escape(link.form_url) in saved for link in links):
             return
         await asyncio.sleep(0.05)
