@@ -114,10 +114,13 @@ async def _has_ended(run: Run) -> bool:
     from flyte.remote import RunDetails
     from flyteidl2.common import identifier_pb2
 
+    from .serving import call_on_flyte_loop
+
     organization, project, domain, name = run
     identity = identifier_pb2.RunIdentifier(org=organization, project=project, domain=domain, name=name)
     try:
-        details = await asyncio.wait_for(RunDetails.get_details.aio(identity), _CALL_SECONDS)
+        call = call_on_flyte_loop.aio(lambda: RunDetails.get_details.aio(identity))
+        details: RunDetails = await asyncio.wait_for(call, _CALL_SECONDS)
     except Exception as error:
         logger.info("Can't ask Flyte whether the run %s has ended: %s", name, error)
         return False

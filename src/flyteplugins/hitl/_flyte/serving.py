@@ -186,13 +186,13 @@ def _in_words(condition: Any) -> str:
 async def _call(call: Callable[[], Awaitable[Any]]) -> Any:
     """Calls Flyte's client, which raises `ConnectError`."""
     try:
-        return await asyncio.wait_for(_call_on_its_loop.aio(call), _CALL_SECONDS)
+        return await asyncio.wait_for(call_on_flyte_loop.aio(call), _CALL_SECONDS)
     except asyncio.TimeoutError:
         raise ConnectError(Code.DEADLINE_EXCEEDED, f"no answer within {_CALL_SECONDS:g} seconds") from None
 
 
 @syncify
-async def _call_on_its_loop(call: Callable[[], Awaitable[Any]]) -> Any:
+async def call_on_flyte_loop(call: Callable[[], Awaitable[Any]]) -> Any:
     try:
         return await call()
     except ConnectError as error:
