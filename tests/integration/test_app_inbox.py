@@ -86,6 +86,41 @@ def test_the_link_to_a_question_opens_no_inbox(site: Site, client: httpx.Client)
             assert client.get(path, params={"inbox": key}).status_code == 403, (path, key)
 
 
+@pytest.mark.parametrize("has_other_inbox", [False, True])
+def test_a_link_copied_from_an_inbox_only_opens_its_question(
+    site: Site, client: httpx.Client, has_other_inbox: bool
+) -> None:
+    first, _ = ask(site, uuid.uuid4().hex, "first", "second")
+    in_address_bar = str(client.get(inbox_of(site, first).replace("/?", "/next?")).url)
+    in_list = next(each for each in Page(client.get(inbox_of(site, first)).text).addresses() if "form/" in each)
+    assert "Answer later" in client.get(in_address_bar).text
+
+    client.cookies.clear()
+    if has_other_inbox:
+        client.get(inbox_of(site, *ask(site, uuid.uuid4().hex, "other")))
+    for copied in (in_address_bar, in_list):
+        assert "Second" not in client.get(f"/?{urlsplit(copied).query}").text
+        assert "inbox=" not in client.get(copied).text
+    page = Page(client.get(in_list).text)
+    assert page.action is not None
+    reply = client.post(page.action, data={**page.fields, "value": "true"})
+    assert (reply.status_code, titles(Page(reply.text))) == (200, ["First"])
+
+
+def test_another_app_lists_a_scripts_questions_with_a_key(
+    site: Site, client: httpx.Client, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", site.store)
+    monkeypatch.setenv("FLYTE_HITL_ENDPOINT", site.url)
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "299")  # With new settings, the inbox's link is printed again.
+    event = hitl.new_event("third", bool, idempotency_key=uuid.uuid4().hex)
+    inbox = capsys.readouterr().out.split("All questions of this run: ")[1].split()[0]
+    ask(site, "script", "other")
+
+    assert titles(Page(client.get(inbox).text)) == ["Third"]
+    event.cancel()
+
+
 def test_people_who_are_signed_in_see_all_questions(signed_in_site: Site) -> None:
     ask(signed_in_site, uuid.uuid4().hex, "first")
     ask(signed_in_site, uuid.uuid4().hex, "other")

@@ -49,18 +49,30 @@ class Markers:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._missing: dict[str, Request] = {}
+        self._missing: set[str] = set()
 
     async def open(self, request: Request) -> None:
         """Lists a question as open."""
-        if await _succeeds(self._store.write_bytes, _open_path(request)):
-            self._missing.pop(request.request_id, None)
+        await self._write(_open_path(request))
+
+    async def add_keyed(self, run_id: str, request: Request) -> None:
+        """Adds a question with a key to a script's inbox. It belongs to no run, because other scripts may ask it."""
+        await self._write(f"keyed/{run_id}/{request.request_id}")
+
+    async def keyed(self, scope: str) -> frozenset[str]:
+        """The IDs of the questions that `add_keyed` has added to an inbox."""
+        paths = [] if scope == ALL_RUNS else [path async for path in self._store.paths(f"keyed/{scope}")]
+        return frozenset(path.rpartition("/")[2] for path in paths)
+
+    async def _write(self, path: str) -> None:
+        if await _succeeds(self._store.write_bytes, path):
+            self._missing.discard(path)
         else:
-            self._missing[request.request_id] = request
+            self._missing.add(path)
 
     async def write_missing(self) -> None:
-        """Lists the questions that `open` couldn't list."""
-        await gather_some(map(self.open, tuple(self._missing.values())))
+        """Retries the markers that couldn't be written."""
+        await gather_some(map(self._write, tuple(self._missing)))
 
     async def close(self, request: Request, response: Response) -> None:
         """Moves a question to the closed ones of its run and of the store. If that fails, the next reader does it."""

@@ -7,7 +7,6 @@ import contextlib
 import itertools
 import logging
 import secrets
-from collections import defaultdict
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from functools import partial
@@ -59,8 +58,6 @@ class Service:
         self.outcome_listeners: list[Callable[[Response], None]] = []
         # Called with the request's ID when this process stores an answer for validation.
         self.answer_listeners: list[Callable[[str], None]] = []
-        # The IDs of a script's questions with a key, by the script's run. These questions don't belong to a run.
-        self.keyed_requests: defaultdict[str, set[str]] = defaultdict(set)
         self.uploads = Uploads(store, self.clock)
         self.review_items = ItemReader(store)
         self.progress = Progress(store)

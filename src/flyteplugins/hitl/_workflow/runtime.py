@@ -230,7 +230,7 @@ class ProcessRuntime(Runtime):
             await print_message(ending_in_words(request, response, self.service.clock.now(), is_earlier=True))
         else:
             if context.is_shared(request):
-                self.service.keyed_requests[context.inbox_of(request)].add(request.request_id)
+                await self.service.markers.add_keyed(context.inbox_of(request), request)
             else:
                 self.open_requests.hold(holder, request)
             await terminal.ask(self.service, link)

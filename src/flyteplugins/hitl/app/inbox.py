@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import os
+import secrets
 import socket
 import sys
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Annotated, NamedTuple
+from typing import Annotated, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
 from fastapi import APIRouter, Depends, Query
@@ -23,11 +24,12 @@ from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 from .._concurrency import in_thread
 from .._events.deliveries import requests_in_message
 from .._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_ids, open_requests
-from .._events.links import ALL_RUNS, STATE, derive_key, is_derived_key
+from .._events.links import ALL_RUNS, STATE, Links, derive_key, is_derived_key
 from .._storage.records import Request, Response
 from .._text import clipped
+from .._types import SEALED
 from .._version import __version__
-from ..errors import AccessDenied, RequestNotFound
+from ..errors import AccessDenied, DamagedRecord, RequestNotFound
 from .bodies import Access
 from .rendering import answer_in_words, base_of, render
 from .state import EXIT_STACK, proof_of_app, responder_of, state_of, take_turn
@@ -40,6 +42,14 @@ _SEARCH_FROM = 10  # The page has a search and filters if there are this many qu
 
 _NEXT_SECONDS = 0.5
 """How long to wait for the workflow's next question after an answer, before showing an empty inbox."""
+
+_COOKIE = "flyte-hitl-browser"
+"""A random value that encrypts the inbox's key in links to questions, because people copy and share those.
+
+It isn't the key itself, because browsers send a cookie to all ports of a host.
+"""
+
+Reply = TypeVar("Reply", HTMLResponse, RedirectResponse)
 
 Key = Annotated[str | None, Query(description="The key of the inbox, from its link.")]
 RequestId = Annotated[str | None, Query(description="The ID of a question in the inbox.")]
@@ -88,8 +98,31 @@ class InboxState(BaseModel):
     version: str
 
 
+def _given_key(connection: HTTPConnection) -> str | None:
+    """The key of the inbox in an address, unless it was encrypted for another browser."""
+    key = connection.query_params.get("inbox")
+    if key is None or not key.startswith(SEALED):
+        return key
+    with suppress(KeyError, DamagedRecord):
+        return Links(connection.cookies[_COOKIE]).unsealed("inbox", key)
+    return None
+
+
+def _private_query(connection: HTTPConnection, key: str) -> str:
+    """A query that only opens the inbox in this browser. Send it `_with_cookie`."""
+    secret = connection.cookies[_COOKIE] = connection.cookies.get(_COOKIE) or secrets.token_urlsafe(32)
+    return urlencode({"inbox": Links(secret).sealed("inbox", key)})
+
+
+def _with_cookie(connection: HTTPConnection, reply: Reply) -> Reply:
+    reply.set_cookie(_COOKIE, connection.cookies[_COOKIE], httponly=True)
+    return reply
+
+
 def inbox_query(connection: HTTPConnection) -> str:
     """The query that links a page back to the inbox it was opened from. Begins with `&` if not empty."""
+    if _given_key(connection) is None:
+        return ""
     given = connection.query_params
     return "".join(f"&{urlencode({name: given[name]})}" for name in ("inbox", "later") if name in given)
 
@@ -107,7 +140,7 @@ async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
         AccessDenied: The key is wrong, or the person has to sign in.
     """
     state, given = state_of(connection), connection.query_params
-    key = given.get("inbox")
+    key = _given_key(connection)
     if state.settings.identity_header is not None and key in (None, ALL_RUNS):
         responder_of(connection)
         key, only = ALL_RUNS, ALL_QUESTIONS
@@ -124,7 +157,8 @@ async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
 
 async def _scoped(connection: HTTPConnection, scope: str) -> InboxFilter:
     service = state_of(connection).service
-    return InboxFilter(scope=scope, own=await requests_in_message(service.store, scope) | service.keyed_requests[scope])
+    own = await requests_in_message(service.store, scope) or await service.markers.keyed(scope)
+    return InboxFilter(scope=scope, own=own)
 
 
 async def _request(connection: HTTPConnection, only: InboxFilter, request_id: str | None) -> Request | None:
@@ -172,10 +206,11 @@ async def home(
         rows, more = [(each, None, "") for each in found.requests], found.more
         if state.ended_runs is not None:
             state.ended_runs.check_soon(*found.requests)
-    return await render(
+    reply = await render(
         http_request,
         "inbox.html",
         inbox=opened,
+        private_query=_private_query(http_request, opened.key),
         rows=[(*row, links.token(row[0].request_id)) for row in rows],
         more=more,
         has_runs=opened.only.scope == ALL_RUNS,
@@ -190,6 +225,7 @@ async def home(
         state_query=urlencode({"scope": opened.only.scope, "key": derive_key(key, STATE), "answered": answered}),
         proof=proof_of_app(key, http_request),
     )
+    return _with_cookie(http_request, reply)
 
 
 @router.get("/next", summary="Open the next question", status_code=303, response_class=RedirectResponse)
@@ -209,9 +245,9 @@ async def next_question(
         if found.requests:
             token = (await state.service.links()).token(found.requests[0].request_id)
             page = Access(request_id=found.requests[0].request_id, token=token).page
-            return RedirectResponse(
-                f"{base_of(http_request)}{page}{inbox_query(http_request)}{answered_query}", status_code=303
-            )
+            page += f"&{_private_query(http_request, opened.key)}{answered_query}"
+            page += f"&later={opened.later.request_id}" if opened.later else ""
+            return _with_cookie(http_request, RedirectResponse(base_of(http_request) + page, status_code=303))
         if not opened.answered or asyncio.get_running_loop().time() > deadline:
             return RedirectResponse(
                 f"{base_of(http_request)}?{opened.query}{answered_query}&wait=true", status_code=303
