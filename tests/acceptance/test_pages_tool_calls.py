@@ -34,6 +34,8 @@ def test_parallel_calls_in_one_inbox(browser: Browser, tmp_path: Path) -> None:
             check_accessible(page)
             assert "hunter2" not in page.content()
             assert page.get_by_label("Sql").evaluate("field => field.scrollHeight <= field.offsetHeight")
+            undo = page.get_by_role("group", name="Undo (read-only)")
+            assert undo.evaluate("box => box.scrollHeight <= box.offsetHeight && box.scrollWidth <= box.offsetWidth")
             for limit, label in (("5", "Run with changes"), ("10", "Run")):
                 page.get_by_label("Limit").fill(limit)
                 page.get_by_label("Limit").press("Enter")  # Must not run the tool.

@@ -125,11 +125,52 @@ class Loose(BaseModel, extra="allow"):
 def test_what_a_form_cannot_edit_is_shown_and_passed_on(value: object) -> None:
     @hitl.requires_approval
     def send(body: Any, **more: int) -> bool:
-        return body is value and more == {"retries": 1}
+        return type(body) is type(value) and body == value and more == {"retries": 1}
 
     with answers({"send": True}) as asked:
         assert send(value, retries=1)
     assert asked[0].show == ("Body (read-only)", "More (read-only)")
+
+
+def test_only_a_person_can_approve_nan() -> None:
+    @hitl.requires_approval(when=lambda amounts, **_: sum(amounts) > 100, remember=("account",))
+    def pay(account: str, amounts: list[float]) -> str:
+        return "Paid."
+
+    amounts: Any = [1_000_000, "nan"]
+    with answers({"pay": in_turn(approved(remember=True), False)}):
+        pay("A", [200])
+        assert "A person declined" in pay("A", amounts)
+
+
+@pytest.mark.parametrize("reply", [True, never()])
+def test_changing_an_argument_after_the_call_has_no_effect(reply: object) -> None:
+    @hitl.requires_approval(on_timeout=True)
+    def delete(editable: list[str], *read_only: list[str]) -> str:
+        return f"{editable} {read_only}"
+
+    def change(question: object) -> Any:
+        paths.append("/")
+        return reply
+
+    paths = ["old"]
+    with answers({"delete": change}):
+        assert delete(paths, paths) == "['old'] (['old'],)"
+
+
+@pytest.mark.parametrize(
+    ("value", "codes"),
+    [
+        ("read-only\u202e\r\n", "U+202E"),
+        ("pay\u200dpal\U000e0101\u3164", "U+200D, U+3164, U+E0101"),
+        ({"a\x0b": ["b\rc"]}, "U+000B, U+000D"),
+        ("Grüße\t❤\ufe0f\u200d🔥\r\n", ""),
+    ],
+)
+def test_the_prompt_warns_about_invisible_characters(value: object, codes: str) -> None:
+    with answers({"send": True}) as asked:
+        hitl.requires_approval(lambda body: None, name="send")(value)
+    assert asked[0].prompt.partition("`body` contains invisible characters (")[2].partition(")")[0] == codes
 
 
 def test_an_argument_is_never_hidden_silently() -> None:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import logging
+import re
 import reprlib
 import traceback
 from typing import TextIO
 
 _JOINERS = "\u200c\u200d"
 """Invisible, but some scripts and emoji need them."""
+
+_BLANK = r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]"
+"""Fillers and variation selectors, which Python considers printable."""
 
 _PLAIN = str.maketrans({"“": '"', "”": '"', "’": "'", "…": "...", "–": "-"})
 """ASCII replacements for the punctuation in our messages."""
@@ -67,6 +71,12 @@ def _clean_character(character: str) -> str:
     if character == "\n" or character.isprintable() or character in _JOINERS:
         return character
     return " " if character.isspace() else "\ufffd"
+
+
+def invisible_characters(text: str) -> set[str]:
+    """Finds characters that readers can't see, except line breaks, tabs, and joiners in emoji and other scripts."""
+    rest = re.sub(rf"\r?\n|\t|(?<=[^\0-\x7f\ufe0f{_JOINERS}])\ufe0f?[{_JOINERS}]?", "", text)
+    return {each for each in set(rest) if not each.isprintable() or re.match(_BLANK, each)}
 
 
 def encodable(text: str, stream: TextIO | None) -> str:

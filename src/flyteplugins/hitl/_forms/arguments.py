@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import dataclasses
 import inspect
 import json
@@ -57,7 +58,7 @@ class Parameters:
         return any(part is str for part in _parts(self._returns))
 
     def visible(self, arguments: Mapping[str, Any], hide: Sequence[str]) -> dict[str, Any]:
-        """Returns the arguments that the model chooses."""
+        """Copies the arguments that the model chooses, so that nothing can change them while a person decides."""
         visible = {}
         for number, (name, value) in enumerate(arguments.items()):
             is_self = number == 0 and (name == "self" or (name == "cls" and isinstance(value, type)))
@@ -72,6 +73,9 @@ class Parameters:
                     f'`hide=("{name}",)` to `requires_approval`.'
                 ) from None
             visible[name] = value
+            if value is not self._parameters[name].default:
+                with contextlib.suppress(Exception):  # A private attribute may hold a lock or a connection.
+                    visible[name] = copy.deepcopy(value)
         return visible
 
     def typed(self, name: str, value: Any) -> Any:
@@ -158,6 +162,15 @@ def plain(value: Any, *, secrets: bool = False) -> Any:
     if isinstance(value, Iterator):
         raise ValueError("an iterator can only be read once")
     return json.loads(to_json(repr(value) if isinstance(value, bytes) else value, inf_nan_mode="strings"))
+
+
+def strings_in(value: Any) -> Iterator[str]:
+    """Yields all keys and strings of a JSON value."""
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, (dict, list, tuple)):
+        for part in value.items() if isinstance(value, dict) else value:
+            yield from strings_in(part)
 
 
 def _resolved(annotation: Any, function: Callable[..., Any]) -> Any:

@@ -11,7 +11,7 @@ from typing import Any, cast
 
 from pydantic import JsonValue
 
-from .._text import clean, quoted
+from .._text import quoted
 from .._types import KIND, LABELS, REASON_TO
 from .containers import GIVEN, ObjectType, OneFieldType, as_json, items_of, members_of, optional_field
 from .dates import EXACT
@@ -305,11 +305,8 @@ class ToolCallType(ApprovalType):
         with contextlib.suppress(InvalidValue), limited_time():
             if self.members[_ARGUMENTS].parse_form(context.entries, arguments.name) == self._proposed:
                 button = "Run"
-        text = "".join(self.proposed_in_words().lines())
-        is_disguised = clean(text).count("\ufffd") > text.count("\ufffd")
-        hint = "The arguments contain invisible characters, so they may not be what they seem." if is_disguised else ""
         members = (arguments, decision, reason, *remember)
-        return replace(field, kind=self.name, members=members, choices=decision.choices, text=button, hint=hint)
+        return replace(field, kind=self.name, members=members, choices=decision.choices, text=button)
 
     def words(self, value: JsonValue) -> FormattedValue:
         content = members_of(value)

@@ -17,10 +17,11 @@ from .. import show
 from .._ask import Event, EventOptions, new_event, only_answer
 from .._concurrency import in_daemon_thread
 from .._flyte import context
-from .._forms.arguments import Parameters, plain
+from .._forms.arguments import Parameters, plain, strings_in
 from .._forms.values import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Initial, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
+from .._text import invisible_characters
 from .._tools import Tool
 from .._types import Status
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
@@ -144,8 +145,10 @@ class ToolCall:
         except Invalid as error:
             reason = " ".join(each.reason for each in error.errors)
             raise self._declined("A rule declined the call.", reason) from None
+        # NaN is never above a limit, and neither is a sum that contains it.
+        may_skip = not self._may_have_run and "NaN" not in strings_in(plain(self._arguments))
         # Once a person was asked, their answer counts. Otherwise, a restart would run a declined call as “remembered”.
-        if not self._may_have_run and await self._read(f"{self._id}/asked", Record) is None:
+        if may_skip and await self._read(f"{self._id}/asked", Record) is None:
             if needs_person is not None and not needs_person:  # A forgotten `return` isn't consent.
                 return "rule"
             if self._tool.remember and await self._read(self._remembered(), Record) is not None:
@@ -168,13 +171,17 @@ class ToolCall:
         options = {name: defaults[name].default for name in EventOptions.__optional_keys__} | dict(tool.event_options)
         shown = await self._apply(options["show"]) if callable(options["show"]) else options["show"]
         attachments = [] if shown is None else list(shown) if isinstance(shown, (list, tuple)) else [shown]
+        prompt = _AGAIN + tool.prompt if self._may_have_run else tool.prompt
         for name, value in plain(self._arguments).items():
+            if invisible := await in_daemon_thread(invisible_characters, " ".join(strings_in(value))):
+                codes = ", ".join(f"U+{ord(each):04X}" for each in sorted(invisible)[:5])
+                prompt += f"\n\n**`{name}` contains invisible characters ({codes}), so it may not be what it seems.**"
             if name not in initial["arguments"]:
                 kind = show.Text if isinstance(value, str) else show.Json
                 attachments.append(kind(value, f"{label_from_name(name)} (read-only)"))
         options.update(
             name=tool.name,
-            prompt=_AGAIN + tool.prompt if self._may_have_run else tool.prompt,
+            prompt=prompt,
             show=attachments or None,
             validate=None if tool.when is None else partial(self._validate, tool.when),
             on_timeout={"approved": options["on_timeout"] is True and not self._may_have_run},
