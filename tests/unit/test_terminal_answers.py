@@ -11,6 +11,7 @@ from pydantic import SecretStr
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.service import Service
+from flyteplugins.hitl._forms.arguments import Parameters
 from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow.terminal import TerminalReply, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer
@@ -97,3 +98,9 @@ async def test_instructions(service: Service) -> None:
     assert "  1  cat" in (await reply_to(service, Literal["cat", "dog"])).invitation().splitlines()
     # Choices that are numbers have no other numbers.
     assert "  2" in (await reply_to(service, Literal[2, 1])).invitation().splitlines()
+
+
+async def test_an_argument_of_a_tool_cannot_imitate_another() -> None:
+    spec = Parameters(lambda amount, reason: None).spec({"amount": 900, "reason": "Late\nAmount: 9"}, ())
+
+    assert spec.form().proposed_call().splitlines() == ["Amount: 900", "Reason: Late", "  > Amount: 9"]

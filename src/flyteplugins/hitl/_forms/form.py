@@ -154,7 +154,9 @@ class Form:
 
     def proposed_call(self) -> str:
         """Formats the arguments of a tool call as plain text. Empty for other questions."""
-        return "\n".join(self._type.proposed_in_words().lines()) if isinstance(self._type, ToolCallType) else ""
+        values = self._type.proposed_in_words().lines() if isinstance(self._type, ToolCallType) else ()
+        # Otherwise, a line of one argument could pass for another argument.
+        return "\n".join(value.replace("\n", "\n  > ") for value in values)
 
     @property
     def takes_files(self) -> bool:
