@@ -279,6 +279,17 @@ def test_stalled_uploads_use_little_memory(s3_server: RunningStore, tmp_path: Pa
         assert memory_of(site) - before < 100 * MB
 
 
+def test_simultaneous_requests_share_a_large_question(site: Site) -> None:
+    link = site.ask(Annotated[str, Field(max_length=3 * MB)], initial="x" * 3 * MB, show=b"\0" * 100)
+    before = reset_peak_memory(site)
+    head = f"GET /attachment/{link.request_id}/0?token={link.token} HTTP/1.1\r\nHost: x\r\n\r\n"
+    with ExitStack() as stack:
+        clients = [stack.enter_context(begun(site, head.encode())) for _ in range(150)]
+        assert {client.recv(12) for client in clients} == {b"HTTP/1.1 200"}
+
+    assert memory_of(site) - before < 100 * MB
+
+
 def test_slow_senders_of_files_do_not_block_others(site: Site) -> None:
     slow, link = site.ask(File), site.ask(File)
     with ExitStack() as senders:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Literal
+from weakref import WeakValueDictionary
 
 from pydantic import JsonValue
 
@@ -63,6 +64,8 @@ class Service:
         self.progress = Progress(store)
         self.markers = Markers(store)
         self._links: Once[Links] = Once()
+        self._reads: dict[str, Once[Request | None]] = {}
+        self._in_use: WeakValueDictionary[str, Request] = WeakValueDictionary()
 
     async def now(self, *, is_required: bool = False) -> datetime:
         """The current time. Syncs with the store's clock when needed. See `StoreClock.sync`."""
@@ -174,7 +177,7 @@ class Service:
     async def request(self, request_id: str) -> Request:
         request = None
         if REQUEST_ID.fullmatch(request_id):
-            request = await self.store.read(request_path(request_id), Request)
+            request = await self._read_shared(request_id)
         if request is None or request.request_id != request_id:
             raise RequestNotFound(
                 "This store has no question with this ID. Check the link. If it's correct, the app may be using a "
@@ -186,6 +189,19 @@ class Service:
                 "program wrote the record. Ask again to continue."
             )
         return request
+
+    async def _read_shared(self, request_id: str) -> Request | None:
+        """Reads a request. It may have megabytes, so simultaneous callers share one read and one copy in memory."""
+
+        async def read() -> Request | None:
+            try:
+                request = await self.store.read(request_path(request_id), Request)
+            finally:
+                self._reads.pop(request_id, None)
+            shared = request and self._in_use.setdefault(request_id, request)
+            return shared if shared == request else request
+
+        return await self._reads.setdefault(request_id, Once()).get(read)
 
     async def requests_of(self, origin: Origin) -> list[Request]:
         """All requests of an origin, the oldest first."""
