@@ -520,6 +520,15 @@ LINES = st.lists(st.text(st.sampled_from("ab \t\x0b\u2028é"), max_size=6), max_
 
 
 class TestDiffs:
+    def test_the_contents_of_flyte_files_are_compared(self, tmp_path: Path) -> None:
+        for name in ("old", "new"):
+            (tmp_path / name).write_text(f"the {name} text")
+        files: list[Any] = [File.from_existing_remote(str(tmp_path / name)) for name in ("old", "new")]
+
+        (row,) = preview_json(draft(show.Diff(*files)))
+
+        assert (plain(row["before"]), plain(row["after"])) == ("the old text", "the new text")
+
     def test_changed_words_are_marked(self) -> None:
         (row,) = preview_json(draft(show.Diff("the rate is 0.1 now", "the rate is 0.2 now")))
 

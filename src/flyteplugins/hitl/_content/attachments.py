@@ -228,7 +228,7 @@ def _open_path(path: Path, file_name: str = "") -> Source:
 
 def _downloaded(value: Any, workspace: Workspace) -> Path:
     """Downloads a file once, although it is opened to detect its type and again to convert it."""
-    copy = workspace.folder / "copy"
+    copy = workspace.folder / f"copy-{id(value)}"
     if copy.exists():
         return copy
     try:

@@ -207,7 +207,9 @@ Segment = list[Any]
 
 
 def diff(shown: Diff, workspace: Workspace) -> Draft:
-    is_text = all(isinstance(value, (str, os.PathLike)) for value in (shown.before, shown.after))
+    is_text = all(
+        isinstance(value, (str, os.PathLike)) or is_flyte_file(value) for value in (shown.before, shown.after)
+    )
     files = []
     for side, value in (("before", shown.before), ("after", shown.after)):
         try:
