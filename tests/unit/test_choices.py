@@ -93,3 +93,8 @@ def test_an_invalid_reason_required_is_an_error() -> None:
 def test_impossible_limits_are_an_error(at_least: int, at_most: int | None) -> None:
     with pytest.raises(InvalidParameter, match="leave nothing to choose"):
         _ask.choose_several("x", ["a", "b"], at_least=at_least, at_most=at_most)
+
+
+def test_a_bool_is_enough_as_the_default_of_an_approval() -> None:
+    with testing.answers({"approval": testing.never()}):
+        assert not _ask.approve("Ship it?", reason_required="reject", on_timeout=False)

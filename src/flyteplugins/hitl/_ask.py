@@ -292,6 +292,8 @@ async def approve(
         raise InvalidParameter(
             f"`reason_required={short_repr(reason_required)}` is not one of `nothing`, `reject`, `approve` and `both`."
         )
+    if isinstance(options.get("on_timeout"), bool):
+        options["on_timeout"] = Approval(options["on_timeout"], "Nobody answered in time.")
     data_type: Any = Approval
     if reason_required != "nothing":
         data_type = Annotated[Approval, ReasonRequired(reason_required)]
