@@ -57,7 +57,7 @@ def delete_process_lock() -> None:
 def has_process_ended(name: str | None) -> bool:
     """Whether the process with this lock has ended. Returns `False` without a lock, or if it is on another machine."""
     try:
-        return name is not None and _is_unlocked(_path(name))
+        return os.name == "posix" and name is not None and _is_unlocked(_path(name))
     except (OSError, RuntimeError):
         return False
 

@@ -21,7 +21,7 @@ from .._events.reviews import decision_form, review_of, save_decisions, similar_
 from .._forms.field_type import FormattedValue
 from .._forms.form import Form
 from .._forms.values import ROOT, FormEntries, label_from_name
-from .._storage.records import Item, Request, Response, status_of
+from .._storage.records import Item, Request, Response
 from .._text import clipped
 from .._types import Status
 from ..errors import FieldError, InvalidAnswer, ReviewMoved
@@ -418,11 +418,10 @@ async def progress(
     """Returns the decisions so far."""
     service = state_of(http_request).service
     review_state = await service.progress.review_state(request.request_id)
-    response = await service.response(request)
     is_known = known and known == review_state.number
     return ReviewProgress(
         request_id=request.request_id,
-        status=status_of(request, response, service.clock.now()),
+        status=await service.status(request),
         count=review_of(request).count,
         seen=review_state.number,
         decided=None if is_known else await in_thread(_in_short, request, review_state.decided),
