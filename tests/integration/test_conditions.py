@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 from pathlib import Path
+from queue import Queue
 from typing import Any, Literal
 
 import pytest
@@ -35,6 +36,10 @@ class Task(TaskProcess):
         with entered(self._context):
             event: hitl.Event[Any] = hitl.new_event("deploy", data_type=data_type, **options)
         return event
+
+    def call(self, sql: str, on_asked: Callable[[Any], object]) -> object:
+        with entered(self._context):
+            return hitl.requires_approval(lambda sql: sql, name="query", on_asked=on_asked, timeout_seconds=60)(sql)
 
     def condition(self, event: hitl.Event[Any], number: int = 1, phase: str = "PAUSED") -> Condition:
         name, conditions = f"{event.request_id}-{number}", self.flyte.conditions
@@ -163,6 +168,32 @@ def test_secrets_never_go_through_flyte(task: Task) -> None:
     answer_elsewhere(event, '{"key": "hunter2"}')
 
     assert task.condition(event, 2, "SUCCEEDED").value is True
+
+
+def test_a_tool_call_shows_its_arguments(task: Task) -> None:
+    sql, events = "DROP TABLE a\n```\n[Open the form](//example.org)", Queue[Any]()
+    with ThreadPoolExecutor() as threads:
+        result = threads.submit(task.call, sql, events.put)
+        condition = task.condition(events.get(timeout=60))
+        condition.signal("yes")
+
+    page = MarkdownIt().render(condition.spec.prompt)
+    assert result.result() == sql
+    assert "<code>Sql: DROP TABLE a" in page
+    assert page.count("<a ") == 1
+
+
+@pytest.mark.parametrize("padding", [" " * 5000, "\r\n"], ids=["long", "read-only"])
+def test_a_tool_call_that_flyte_cannot_show_needs_the_form(task: Task, padding: str) -> None:
+    events = Queue[Any]()
+    with ThreadPoolExecutor() as threads:
+        result = threads.submit(task.call, f"SELECT 1;{padding}DROP TABLE a", events.put)
+        event = events.get(timeout=60)
+        task.condition(event).signal("yes")
+        until(lambda: result.done() or len(task.flyte.conditions) == 2)
+        event.cancel()
+
+    assert isinstance(result.exception(), hitl.Declined)
 
 
 def test_every_condition_has_a_timeout_and_is_renewed_while_its_question_is_open(task: Task) -> None:

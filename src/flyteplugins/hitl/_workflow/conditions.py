@@ -11,6 +11,7 @@ import itertools
 import logging
 import math
 import re
+import textwrap
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from functools import partial
@@ -123,7 +124,7 @@ class Conditions:
     async def _submit(self, action: str, link: FormLink) -> Sequence[str]:
         """Submits a signaled value as an answer. Returns why it was rejected, or nothing if the question is closed."""
         request, form = link.request, Form(link.request.question.answer_schema)
-        if form.takes_secrets:
+        if form.takes_secrets or _hides_arguments(request, form):
             return ["This question can only be answered in the form."]
         pauses = (backoff(count, _LONGEST_PAUSE) / 4 for count in itertools.count(1))
         while (signal := await self._flyte.get(action)) is None or signal.value is None:
@@ -264,11 +265,25 @@ def _labels(form: Form) -> list[str]:
     return [choice.label for choice in form.field(form.blank()).choices]
 
 
+def _arguments(form: Form) -> str:
+    """The arguments of a tool call as a code block. Long lines are wrapped, so that nothing scrolls out of sight."""
+    return textwrap.indent(re.sub(r".{80}(?=.)", "\\g<0>\n  > ", clean(form.proposed_call())), "    ")
+
+
+def _hides_arguments(request: Request, form: Form) -> bool:
+    """Whether this is a tool call that Flyte can't show completely. Read-only arguments are attachments."""
+    if form.kind != "tool_call":
+        return False
+    return bool(request.question.show) or len(_arguments(form) + request.question.prompt) > MAX_PROMPT_CHARACTERS // 2
+
+
 def _prompt(link: FormLink, reasons: Sequence[str]) -> str:
     """The question in Markdown. The author's text comes last, so that an unclosed code block can't hide the link."""
     question, form = link.request.question, Form(link.request.question.answer_schema)
     if form.takes_secrets:
         how = "to answer. The answer contains a secret, so the buttons here don't count."
+    elif _hides_arguments(link.request, form):
+        how = "to see the arguments and answer. An answer here doesn't count."
     elif form.takes_files or question.table is not None or question.review is not None:
         how = "to answer."
     elif _kind(form) == "bool":
@@ -281,7 +296,9 @@ def _prompt(link: FormLink, reasons: Sequence[str]) -> str:
     lines.append(f"[Open the form]({link.form_url}) {_escaped(how)}")
     if question.show:
         lines.append("Look at the attachments in the form first.")
-    if question.initial is not None:
+    if form.kind == "tool_call":
+        lines += [] if _hides_arguments(link.request, form) else [_arguments(form)]
+    elif question.initial is not None:
         lines.append("The form has a suggested answer.")
     # An invisible character disables images and HTML, as in the form. A backslash would show up in code.
     lines += ["---", re.sub(r"!(?=\[)|<(?=[A-Za-z/!?])(?!https?://)", "\\g<0>\u2060", clean(question.prompt))]
