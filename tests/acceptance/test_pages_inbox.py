@@ -69,6 +69,15 @@ def test_an_answer_disappears_from_other_browsers(browser: Browser, app: LocalAp
     assert app.value(request) is True
 
 
+def test_a_question_opens_if_it_arrives_while_the_inbox_loads(app: LocalApp, page: Page) -> None:
+    app.ask(name="deploy")
+    page.goto(inbox_url(app) + "&wait=true")
+    page.get_by_role("link", name="Answer later").click()
+
+    expect(page.get_by_role("heading", name="1 question is waiting")).to_be_visible()
+    assert "wait=" not in page.url
+
+
 def test_a_new_question_is_shown_and_announced(app: LocalApp, page: Page) -> None:
     # A headless browser has no notifications.
     page.add_init_script("""

@@ -220,7 +220,7 @@ async def home(
         is_full=len(rows) == _PER_PAGE,
         has_search=any(search) or len(rows) + more >= _SEARCH_FROM,
         is_closed=closed,
-        opens_next=wait and not rows,
+        opens_next=wait,
         version=version,
         state_query=urlencode({"scope": opened.only.scope, "key": derive_key(key, STATE), "answered": answered}),
         proof=proof_of_app(key, http_request),
@@ -249,9 +249,8 @@ async def next_question(
             page += f"&later={opened.later.request_id}" if opened.later else ""
             return _with_cookie(http_request, RedirectResponse(base_of(http_request) + page, status_code=303))
         if not opened.answered or asyncio.get_running_loop().time() > deadline:
-            return RedirectResponse(
-                f"{base_of(http_request)}?{opened.query}{answered_query}&wait=true", status_code=303
-            )
+            wait = "" if opened.later else "&wait=true"  # Don't reopen the questions that were skipped.
+            return RedirectResponse(f"{base_of(http_request)}?{opened.query}{answered_query}{wait}", status_code=303)
         await asyncio.sleep(0.1)
 
 
