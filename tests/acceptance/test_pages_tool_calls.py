@@ -33,7 +33,7 @@ def test_parallel_calls_in_one_inbox(browser: Browser, tmp_path: Path) -> None:
             page.goto(shop)
             check_accessible(page)
             assert "hunter2" not in page.content()
-            assert page.get_by_label("Sql").evaluate("field => field.scrollHeight <= field.offsetHeight")
+            assert page.get_by_label("SQL", exact=True).evaluate("field => field.scrollHeight <= field.offsetHeight")
             undo = page.get_by_role("group", name="Undo (read-only)")
             assert undo.evaluate("box => box.scrollHeight <= box.offsetHeight && box.scrollWidth <= box.offsetWidth")
             for limit, label in (("5", "Run with changes"), ("10", "Run")):
@@ -53,6 +53,7 @@ def test_parallel_calls_in_one_inbox(browser: Browser, tmp_path: Path) -> None:
             page.get_by_label("Reason for declining").fill("Not now.")
             with page.expect_navigation():
                 page.get_by_role("button", name="Decline").click()
+        assert "Database: crm" in flyte_hitl("list", store=str(store)).output
         assert flyte_hitl("answer", Link(crm).request_id, "yes", store=str(store)).code == 0
         script.wait_for_success()
 
@@ -62,8 +63,10 @@ def test_parallel_calls_in_one_inbox(browser: Browser, tmp_path: Path) -> None:
         "`run_query` wasn't run. A person declined the call. Reason: Not now.",
     ]
     assert script.lines[-1] == str(results)
+    assert "Decision: Decline; Reason: Not now.; Arguments: (Database: logs" in script.output
     assert len(list(store.glob("calls/*/remembered/*"))) == 1
     assert not any(b"hunter2" in path.read_bytes() for path in store.rglob("*") if path.is_file())
     with started() as restarted:
         restarted.wait_for_success()
     assert restarted.lines[-1] == str(results)
+    assert restarted.output.count("Using the earlier result") == 2

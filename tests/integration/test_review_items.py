@@ -41,6 +41,13 @@ def test_rows_show_their_labels_and_missing_values(site: Site) -> None:
     event.cancel()
 
 
+def test_long_numbers_are_rounded_as_in_tables(site: Site) -> None:
+    event = hitl.new_review([{"score": 1 / 7, "code": "0.123456789"}])
+
+    assert "Score0.142857 Code0.123456789" in Page(site.client.get(event.form_url).text).text
+    event.cancel()
+
+
 def test_text_is_shown_as_written(site: Site) -> None:
     text = "# 1 in **my** book: `__init__` <b>2*3*4</b>"
     event = hitl.new_review([text])

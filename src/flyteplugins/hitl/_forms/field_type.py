@@ -177,8 +177,15 @@ class FormattedValue:
             return
         if head:
             yield "  " * depth + head.rstrip()
-        for part in self.parts:
-            yield from part.lines(depth + bool(head))
+        for number, part in enumerate(self.parts, 1):
+            labeled = replace(part, label=f"Item {number}") if self.is_list and part.parts else part
+            yield from labeled.lines(depth + bool(head))
+
+    def inline(self, *, is_nested: bool = False) -> str:
+        """Joins the parts with semicolons, and puts nested ones in parentheses."""
+        parts = "; ".join(part.inline(is_nested=True) for part in self.parts)
+        text = self.text or (f"({parts})" if parts and is_nested else parts)
+        return f"{self.label}: {text}" if self.label else text
 
 
 Leaves = Mapping[str, Callable[[JsonValue], JsonValue]]

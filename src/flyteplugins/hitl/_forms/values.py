@@ -169,9 +169,13 @@ def kind_in_words(value: object) -> str:
     return "A number" if is_number else describe(value)
 
 
+_ACRONYMS = {"api", "cpu", "csv", "gpu", "html", "http", "id", "json", "llm", "pdf", "sql", "url"}
+
+
 def label_from_name(name: str) -> str:
     """Turns an identifier into a label: `review_decision` becomes “Review decision”."""
-    words = " ".join(name.replace("_", " ").replace("-", " ").split()) or name
+    parts = name.replace("_", " ").replace("-", " ").split()
+    words = " ".join(part.upper() if part in _ACRONYMS else part for part in parts) or name
     return words[:1].upper() + words[1:]
 
 

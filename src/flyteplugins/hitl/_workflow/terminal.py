@@ -113,6 +113,7 @@ class TerminalReply:
         if self.form.kind in _DECISIONS:
             how = f"type y for {labels[0]} or n for {labels[1]} and press Enter."
             how += " You can add a reason: n too early" if self.form.has_reason else ""
+            how += "\nTo change the arguments, open the link." if self.form.kind == "tool_call" else ""
         elif self.form.kind == "choice" and has_numbers(self.field):
             width = len(str(len(labels)))
             lines += [f"  {number:>{width}}  {label}" for number, label in enumerate(labels, start=1)]
@@ -317,7 +318,8 @@ class Terminal:
         if len(self._questions) != 1 or not keyboard.is_ours():
             return None
         (question,) = self._questions.values()
-        return question if question.waits and question.reply is not None else None
+        is_open = question.request.request_id in self._printed  # A restarted script also waits for earlier answers.
+        return question if is_open and question.waits and question.reply is not None else None
 
     async def _answer(self, question: _Question, reply: TerminalReply, line: str) -> None:
         """Submits a typed line like the form does, with the same rules and errors."""
@@ -338,7 +340,9 @@ class Terminal:
                 await asyncio.sleep(_POLL_SECONDS)
                 taken = await service.pending_answers(request).check(taken.number) or taken
         except InvalidAnswer as error:
-            await print_message("\n".join(map(clean_line, reasons_in_words(error.errors))))
+            # An error that starts with the name of this field would read like a success.
+            reasons = (each.removeprefix("Approved: ") for each in reasons_in_words(error.errors))
+            await print_message("\n".join(map(clean_line, reasons)))
         except HitlError as error:
             await print_message(clean_line(error.public_detail))
 
@@ -378,8 +382,8 @@ def ending_in_words(request: Request, response: Response, now: datetime, *, is_e
     name, at = f"“{clean_line(request.question.name)}”", _clock(response.responded_at, now)
     value = ""
     if response.has_value(request):
-        answer = Form(request.question.answer_schema).text(response.value)
-        value = clean_line(answer.replace("\n", "; "), _MAX_ANSWER_CHARACTERS) or "an empty text"
+        answer = Form(request.question.answer_schema).words(response.value).inline()
+        value = clean_line(answer, _MAX_ANSWER_CHARACTERS) or "an empty text"
     if response.status == "completed":
         by = f"{clean_line(response.responder)}, {at}" if response.responder else at
         before = " before. Using the earlier answer" if is_earlier else ""

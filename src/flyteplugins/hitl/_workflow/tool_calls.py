@@ -19,6 +19,7 @@ from .._concurrency import in_daemon_thread
 from .._flyte import context
 from .._forms.arguments import Parameters, plain, strings_in
 from .._forms.values import ROOT, label_from_name
+from .._printing import print_message
 from .._storage.records import CallResult, CallStart, DecidedBy, Initial, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
 from .._text import invisible_characters
@@ -116,6 +117,7 @@ class ToolCall:
                 if is_own:
                     return True
             earlier = start
+        await print_message(f"This call of “{self._tool.name}” already ran. Using the earlier result.")
         return False
 
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:

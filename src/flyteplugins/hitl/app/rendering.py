@@ -76,7 +76,7 @@ def _with_visible_ends(text: str) -> str:
     return re.sub(r"^\s+|\s+$", lambda spaces: "␣" * len(spaces[0]), text)
 
 
-def _rounded(text: str) -> str:
+def rounded(text: str) -> str:
     """Rounds long numbers in tables: to six decimal places, or to six significant digits below one."""
     if not re.search(r"\.[0-9]{7}", text):
         return text
@@ -91,7 +91,7 @@ def _first_line(prompt: str) -> str:
 
 
 def answer_in_words(response: Response, request: Request) -> str:
-    return Form(request.question.answer_schema).text(response.value) if response.has_value(request) else ""
+    return Form(request.question.answer_schema).words(response.value).inline() if response.has_value(request) else ""
 
 
 def _template_of(field: FormField) -> str:
@@ -119,7 +119,7 @@ _environment.filters.update(
     as_json=partial(json.dumps, ensure_ascii=False),
     clipped=clipped,
     visible_ends=_with_visible_ends,
-    rounded=_rounded,
+    rounded=rounded,
     bytes=size_in_words,
     template=_template_of,
 )

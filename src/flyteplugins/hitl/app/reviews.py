@@ -28,7 +28,7 @@ from ..errors import FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
 from .inbox import inbox_query
 from .problems import body_schema, wants_json
-from .rendering import markup
+from .rendering import markup, rounded
 from .state import RequestByToken, responder_of, state_of
 from .views import access_to, confirmation, problem_views, render_question
 
@@ -135,7 +135,7 @@ def _title(shown: JsonValue) -> str:
     if isinstance(shown, str):
         return _one_line(shown.strip() or "(empty)")
     if isinstance(shown, dict):
-        short = [str(each) for each in shown.values() if isinstance(each, (str, int, float))]
+        short = [_words(each).text for each in shown.values() if isinstance(each, (str, int, float))]
         return _one_line(" · ".join(short[:3]) or "(empty)")
     return _one_line(json.dumps(shown, ensure_ascii=False))
 
@@ -157,7 +157,7 @@ def _words(value: JsonValue, label: str = "") -> FormattedValue:
         return FormattedValue(label=label, text="Yes" if value else "No")
     if value is None or value in ({}, []):
         return FormattedValue(label=label, text="none")
-    return FormattedValue(label=label, text=value if isinstance(value, str) else json.dumps(value))
+    return FormattedValue(label=label, text=value if isinstance(value, str) else rounded(json.dumps(value)))
 
 
 @router.post(

@@ -305,7 +305,12 @@ class FormPrompter:
                 raise _browser_only(f"“{clean_line(field.label)}”")
             case "bool" | "buttons" | "radios" | "select" | "choices":
                 self._choose(field, field.name)
-            case "object" | "approval" | "tool_call":
+            case "tool_call":
+                arguments, decision, reason, *remember = field.members
+                self._prompt_members(replace(field, members=(arguments, decision)))
+                for member in remember if self.entries.one(decision.name) == "true" else [reason]:
+                    self._prompt(member)
+            case "object" | "approval":
                 self._prompt_members(field)
             case "list" | "map":
                 self._prompt_list(field)

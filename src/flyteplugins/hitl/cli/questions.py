@@ -102,7 +102,7 @@ def short_answer(request: Request, outcome: Response) -> str:
     """The answer on one line, or an empty string if there is none."""
     if not outcome.has_value(request):
         return ""
-    return clean_line(Form(request.question.answer_schema).text(outcome.value).replace("\n", "; "), 200)
+    return clean_line(Form(request.question.answer_schema).words(outcome.value).inline(), 200)
 
 
 def describe_outcome(request: Request, outcome: Response) -> str:
@@ -173,7 +173,14 @@ def _request_as_json(request: Request, now: datetime) -> dict[str, Any]:
 def _cells(request: Request, now: datetime) -> tuple[str, ...]:
     deadline = "no deadline" if request.deadline is None else format_utc(request.deadline)
     age = format_duration(now - request.created_at)
-    return request.request_id, request.question.name, age, deadline, first_line(request.question.prompt)
+    return request.request_id, request.question.name, age, deadline, _subject(request)
+
+
+def _subject(request: Request) -> str:
+    """What tells questions with the same name apart: the arguments of a tool call, or else the prompt."""
+    question = request.question
+    call = Form(question.answer_schema).proposed_call() if question.data_type == "ToolCall" else ""
+    return clean_line(call.replace("\n", " · "), 160) or first_line(question.prompt)
 
 
 def _table(requests: Sequence[Request], now: datetime) -> Table:
@@ -183,7 +190,7 @@ def _table(requests: Sequence[Request], now: datetime) -> Table:
         table.add_column(header, no_wrap=True)
     for request in requests:
         title = Text(clean_line(request.question.name), style="bold")
-        title.append(f"  {first_line(request.question.prompt)}", style="not bold dim")
+        title.append(f"  {_subject(request)}", style="not bold dim")
         waiting, time_left = format_duration(now - request.created_at), _time_left(request.deadline, now)
         table.add_row(title, waiting, time_left, Text(request.request_id, style="cyan"))
     return table
@@ -249,9 +256,7 @@ async def _requests_starting_with(service: Service, part: str) -> list[Request]:
 
 
 def _describe_match(request: Request) -> str:
-    # Questions with the same name differ only in their prompts.
-    question = request.question
-    return f"{request.request_id} ({clean_line(question.name, 40)}: {clean_line(first_line(question.prompt), 60)})"
+    return f"{request.request_id} ({clean_line(request.question.name, 40)}: {clean_line(_subject(request), 60)})"
 
 
 def _complete_id(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
