@@ -179,7 +179,7 @@ def test_a_tool_call_shows_its_arguments(task: Task) -> None:
 
     page = MarkdownIt().render(condition.spec.prompt)
     assert result.result() == sql
-    assert "<code>Sql: DROP TABLE a" in page
+    assert "<code>SQL: DROP TABLE a" in page
     assert page.count("<a ") == 1
 
 
