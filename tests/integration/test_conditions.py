@@ -159,6 +159,15 @@ def test_a_rejected_answer_is_asked_again_with_the_reason(task: Task) -> None:
         assert waiting.result() == date(2030, 1, 1)
 
 
+def test_flyte_is_no_way_around_the_sign_in(task: Task, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FLYTE_HITL_IDENTITY_HEADER", "X-Signed-In")
+    event = task.ask()
+    task.condition(event).signal(True)
+
+    assert "to sign in and answer" in task.condition(event, 2).spec.prompt
+    assert event.status() == "pending"
+
+
 def test_secrets_never_go_through_flyte(task: Task) -> None:
     event = task.ask(dict[str, SecretStr])
     assert task.condition(event).type == "BOOLEAN"

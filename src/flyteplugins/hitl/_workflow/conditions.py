@@ -27,6 +27,7 @@ from .._events.waiter import LONGEST_INTERVAL, Waiter, backoff
 from .._flyte.conditions import MAX_PROMPT_CHARACTERS, ConditionClient, Phase, error_code, is_refusal
 from .._forms.choices import has_plain_labels
 from .._forms.form import Form
+from .._settings import Settings
 from .._storage.records import Request, Response
 from .._text import clean, clean_line, clipped
 from .._types import Channel
@@ -124,7 +125,7 @@ class Conditions:
     async def _submit(self, action: str, link: FormLink) -> Sequence[str]:
         """Submits a signaled value as an answer. Returns why it was rejected, or nothing if the question is closed."""
         request, form = link.request, Form(link.request.question.answer_schema)
-        if form.takes_secrets or _hides_arguments(request, form):
+        if _why_form_only(request, form):
             return ["This question can only be answered in the form."]
         pauses = (backoff(count, _LONGEST_PAUSE) / 4 for count in itertools.count(1))
         while (signal := await self._flyte.get(action)) is None or signal.value is None:
@@ -277,13 +278,22 @@ def _hides_arguments(request: Request, form: Form) -> bool:
     return bool(request.question.show) or len(_arguments(form) + request.question.prompt) > MAX_PROMPT_CHARACTERS // 2
 
 
+def _why_form_only(request: Request, form: Form) -> str | None:
+    """Continues the words “Open the form” if an answer in Flyte must not count."""
+    if form.takes_secrets:
+        return "to answer. The answer contains a secret, so the buttons here don't count."
+    if _hides_arguments(request, form):
+        return "to see the arguments and answer. An answer here doesn't count."
+    if Settings.from_environment().identity_header is not None:
+        return "to sign in and answer. An answer here doesn't count."
+    return None
+
+
 def _prompt(link: FormLink, reasons: Sequence[str]) -> str:
     """The question in Markdown. The author's text comes last, so that an unclosed code block can't hide the link."""
     question, form = link.request.question, Form(link.request.question.answer_schema)
-    if form.takes_secrets:
-        how = "to answer. The answer contains a secret, so the buttons here don't count."
-    elif _hides_arguments(link.request, form):
-        how = "to see the arguments and answer. An answer here doesn't count."
+    if why := _why_form_only(link.request, form):
+        how = why
     elif form.takes_files or question.table is not None or question.review is not None:
         how = "to answer."
     elif _kind(form) == "bool":
