@@ -384,7 +384,8 @@ for given in (testing.never(), testing.cancelled("Called off.")):
                 flyte.run(task, "Really?")
             except flyte.errors.RuntimeUserError as error:
                 print(error.code, error)
-ours = [thread.name for thread in threading.enumerate() if "hitl" in thread.name]
+# A thread pool keeps its idle workers, as the one of asyncio does.
+ours = [thread.name for thread in threading.enumerate() if "hitl" in thread.name and "pool" not in thread.name]
 assert not ours, ours
 assert not {"fastapi", "uvicorn", "flyteplugins.hitl.app"} & set(sys.modules)
 """
