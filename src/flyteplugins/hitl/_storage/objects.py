@@ -193,7 +193,7 @@ class Backend:
         async def next_page() -> Any:
             nonlocal listing
             if listing is None:
-                listing = obstore.list(self.store, prefix=folder, offset=after or None)
+                listing = obstore.list(self.store, prefix=folder, offset=after or None, chunk_size=1000)
             try:
                 return await anext(listing, None)
             except ERRORS:
