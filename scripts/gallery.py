@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
+from queue import Queue
+from threading import Thread
 from typing import Annotated, Any, Literal
 from uuid import UUID
 
@@ -158,6 +160,18 @@ def decide_twice(page: Page) -> None:
     page.wait_for_function("document.getElementById('review-decided').textContent === '2'")
 
 
+def call_a_tool() -> hitl.Event[Any]:
+    events: Queue[hitl.Event[Any]] = Queue()
+
+    @hitl.requires_approval(remember=("account",), on_asked=events.put)
+    def issue_refund(account: str, amount: float, reason: str) -> str:
+        """Refund a customer."""
+        return "Refunded."
+
+    Thread(target=issue_refund, args=("A-17", 250, "The teapot arrived broken."), daemon=True).start()
+    return events.get()
+
+
 PICTURES = (
     Picture("bool", ask("deploy", bool, "Deploy the new model?", labels=("Deploy", "Discard"))),
     Picture("approval", ask("payment", Annotated[hitl.Approval, hitl.ReasonRequired("reject")], "Pay this invoice?")),
@@ -233,6 +247,7 @@ PICTURES = (
         ),
         decide_twice,
     ),
+    Picture("tool", call_a_tool, lambda page: page.get_by_label("Amount").fill("200")),
 )
 
 
@@ -252,11 +267,13 @@ def take(browser: Browser, picture: Picture) -> int:
         viewport={"width": WIDTH, "height": 560}, device_scale_factor=1.5, locale="en-GB", timezone_id="Europe/Berlin"
     )
     page = context.new_page()
-    page.goto(picture.ask().form_url, wait_until="networkidle")
+    event = picture.ask()
+    page.goto(event.form_url, wait_until="networkidle")
     picture.act(page)
     path = IMAGES / f"{picture.name}.png"
     page.locator("main").screenshot(path=path)
     context.close()
+    event.cancel()
     size = path.stat().st_size
     print(f"{path.relative_to(REPOSITORY)}: {size:,} bytes")
     return size
