@@ -184,7 +184,7 @@ PICTURES = (
     Picture("decimal", ask("total", Decimal, "What is the total?", initial=Decimal("12.50"))),
     Picture("text", ask("caption", str, "Please correct the caption.", initial="A cat asleep on a piano.")),
     Picture(
-        "moments",
+        "dates",
         ask(
             "slot",
             Slot,

@@ -36,7 +36,7 @@ def pytest_configure(config: pytest.Config) -> None:
         # If it's imported later, it finds this plugin itself.
         from flyteplugins.hitl._workflow.runtime import replace_runtime
 
-        replace_runtime(in_place)
+        replace_runtime(runtime_override)
 
 
 class _Guard(AbstractContextManager[None]):
@@ -87,7 +87,7 @@ def hitl_answers() -> Generator[HitlAnswers, None, None]:
         yield _answers
 
 
-def in_place() -> AnsweringRuntime | None:
+def runtime_override() -> AnsweringRuntime | None:
     """The runtime for the current test, or `None` to ask for real."""
     if _guard.is_on and _guard.runtime is None:
         from flyteplugins.hitl.testing.runtime import AnsweringRuntime, Answers

@@ -260,9 +260,9 @@ def test_every_curl_command_works(app: LocalApp, tmp_path: Path) -> None:
     (tmp_path / "scan.pdf").write_bytes(b"%PDF-1.7\n")
     for block in blocks_of_pages("bash"):
         if "curl " in block.text:
-            has_candidate = "candidate=" in block.text
-            request = app.ask(File if "/upload/" in block.text else bool, is_validated=has_candidate)
-            if has_candidate:
+            has_submission = "submission=" in block.text
+            request = app.ask(File if "/upload/" in block.text else bool, is_validated=has_submission)
+            if has_submission:
                 assert submit(app, request, "true").status_code == 202
             command = block.text.replace("https://hitl.example.org", app.endpoint)
             command = re.sub(r"responses/[\w./]+\.json", "PATH", command)

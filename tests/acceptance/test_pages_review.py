@@ -290,7 +290,7 @@ def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> 
     confirm(page, "Submit")
     expect(page.get_by_text("Your answer is waiting to be checked")).to_be_visible()
     errors = (("value.1.total", "Too high."), ("value.3", "Not ours."))
-    app.judge(request, 0, *errors)
+    app.record_verdict(request, 0, *errors)
     notice = page.get_by_role("alert")
     expect(notice).to_contain_text("Item 2, Total: Too high.")
     heading(page, 2, 4)

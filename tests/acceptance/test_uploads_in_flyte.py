@@ -41,13 +41,13 @@ def environment_of(kind: str, request: pytest.FixtureRequest) -> dict[str, str]:
 def test_tasks_read_uploaded_files(kind: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     with running_script(SCRIPTS / "uploaded.py", home=tmp_path, environment=environment_of(kind, request)) as script:
         link = script.link()
-        address, proof = f"{link.endpoint}/upload/{link.request_id}", {"token": link.token}
+        address, credentials = f"{link.endpoint}/upload/{link.request_id}", {"token": link.token}
         ids = []
         for content in CONTENTS:
-            reply = httpx.post(address, params={**proof, "name": "../rows.csv"}, content=content, timeout=60)
+            reply = httpx.post(address, params={**credentials, "name": "../rows.csv"}, content=content, timeout=60)
             assert reply.status_code == 201, reply.text
             ids.append(reply.json()["upload"])
-        body = {"request_id": link.request_id, **proof, "value": ids}
+        body = {"request_id": link.request_id, **credentials, "value": ids}
         assert httpx.post(f"{link.endpoint}/submit/json", json=body, timeout=20).status_code == 200
         script.wait_for_success()
         digests = [hashlib.sha256(content).hexdigest() for content in CONTENTS]

@@ -34,7 +34,7 @@ def test_a_retried_task_validates_the_same_answer(tmp_path: Path) -> None:
         assert script.link(2) == link
         assert becomes(link, "rejected")
         page = open_form(link).send("12", follow=False)
-        assert page.headers["location"].endswith("&candidate=1")
+        assert page.headers["location"].endswith("&submission=1")
         script.wait_for_success()
 
     assert script.lines[-1] == "answer 12 asked about [41, 41, 12]"
@@ -68,7 +68,7 @@ def test_validators_of_pydantic_models(tmp_path: Path) -> None:
             assert sent.status_code == 303
             if outcome:
                 assert becomes(link, outcome)
-                page = httpx.get(link.url + "&candidate=0", timeout=20).text
+                page = httpx.get(link.url + "&submission=0", timeout=20).text
                 assert "41 is odd" in page
                 assert 'value="41"' in page
         script.wait_for_success()

@@ -162,7 +162,7 @@ def post(site: Site, pairs: list[Pair]) -> httpx.Response:
     return site.client.post("/submit", content=urlencode(pairs), headers=headers)
 
 
-def proof(link: Question) -> list[Pair]:
+def credentials(link: Question) -> list[Pair]:
     return [("request_id", link.request_id), ("token", link.token)]
 
 
@@ -196,7 +196,7 @@ def test_form_with_a_missing_field_is_rejected(site: Site) -> None:
 @pytest.mark.parametrize(("data_type", "text"), [(Order, '{"count": 7}'), (list[int], "[7, 8]")])
 def test_form_does_not_accept_json_instead_of_fields(site: Site, data_type: Any, text: str) -> None:
     link = site.ask(data_type)
-    assert_rejected(site, link, post(site, [*proof(link), ("value", text)]))
+    assert_rejected(site, link, post(site, [*credentials(link), ("value", text)]))
     # The same with the form's own fields.
     whole = form_pairs(site.client.get(link.form_url).text)
     assert_rejected(site, link, post(site, [*whole, ("value", text)]))
@@ -244,8 +244,8 @@ def multipart(pairs: list[Pair]) -> bytes:
 @pytest.mark.parametrize("data_type", [str, File], ids=["text", "file"])
 def test_incomplete_body_is_rejected(site: Site, data_type: Any) -> None:
     link = site.ask(data_type)
-    body = multipart([*proof(link), ("value", "The whole answer"), ("comment", "The whole comment")])
-    query = dict(proof(link)) if data_type is File else {}
+    body = multipart([*credentials(link), ("value", "The whole answer"), ("comment", "The whole comment")])
+    query = dict(credentials(link)) if data_type is File else {}
     for length in (len(body) - 6, len(body) - 20, len(body) - 100):
         headers = {"Content-Type": "multipart/form-data; boundary=b"}
         reply = site.client.post("/submit", params=query, content=body[:length], headers=headers)
@@ -256,10 +256,10 @@ def test_invalid_utf8_is_rejected(site: Site) -> None:
     link = site.ask(str)
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
     for text in (b"%FF", b"%E2%82"):
-        body = urlencode(proof(link)).encode() + b"&value=" + text
+        body = urlencode(credentials(link)).encode() + b"&value=" + text
         assert_rejected(site, link, site.client.post("/submit", content=body, headers=headers))
     # As `curl -d` sends it, without percent-encoding.
-    body = urlencode(proof(link)).encode() + "&value=żółć+1".encode()
+    body = urlencode(credentials(link)).encode() + "&value=żółć+1".encode()
     assert site.client.post("/submit", content=body, headers=headers).status_code == 303
     assert value_of(site, link) == "żółć 1"
 

@@ -16,8 +16,8 @@ PROMPT = "A prompt that only the link shows"
 
 def send(site: Site, link: Question, value: object, path: str = "/submit", **fields: Any) -> httpx.Response:
     """Posts a form with the `response_path` instead of a token."""
-    proof = {"request_id": link.request_id, "response_path": link.response_path}
-    return site.client.post(path, data={**proof, "value": value, **fields})
+    credentials = {"request_id": link.request_id, "response_path": link.response_path}
+    return site.client.post(path, data={**credentials, "value": value, **fields})
 
 
 def assert_reveals_nothing(reply: httpx.Response, *links: Question) -> None:
@@ -41,7 +41,7 @@ def test_answer_to_validate_redirects_to_its_check(site: Site) -> None:
     link = site.ask(int, prompt=PROMPT, is_validated=True)
     sent = send(site, link, "7")
     assert sent.status_code == 303
-    assert site.client.get(sent.headers["location"]).json()["check"]["candidate"] == 0
+    assert site.client.get(sent.headers["location"]).json()["check"]["submission"] == 0
     assert_reveals_nothing(sent, link)
 
 
@@ -93,10 +93,10 @@ def test_new_question_is_not_revealed_after_a_replacement(site: Site) -> None:
 
 def test_error_for_a_file_does_not_reveal_the_question(site: Site) -> None:
     link = site.ask(File, prompt=PROMPT)
-    proof = {"request_id": link.request_id, "response_path": link.response_path}
+    credentials = {"request_id": link.request_id, "response_path": link.response_path}
     files = {"value.nowhere": ("scan.pdf", b"%PDF", "application/pdf")}
     # A missing or wrong token in the body changes nothing.
-    for body in (proof, {"request_id": link.request_id, "token": "x"}):
-        reply = site.client.post("/submit", params=proof, data=body, files=files)
+    for body in (credentials, {"request_id": link.request_id, "token": "x"}):
+        reply = site.client.post("/submit", params=credentials, data=body, files=files)
         assert reply.status_code == 422
         assert_reveals_nothing(reply, link)

@@ -217,7 +217,7 @@ def test_rejected_review_lists_the_errors_by_item(site: Site) -> None:
         ("value", "The sum does not fit."),
         *((f"value.{number % 12}.total", "Too low.") for number in range(30)),
     ]
-    site.judge(link, 0, *errors)
+    site.record_verdict(link, 0, *errors)
     page = parse_page(site.client.get(urljoin(str(sent.url), sent.headers["location"])))
 
     assert "Item 3 of 12" in page.text

@@ -89,12 +89,12 @@ def test_upload_to_another_field_is_rejected(field: str, site: Site) -> None:
 
 
 @pytest.mark.parametrize(
-    "proof", [{"token": None}, {"token": "x"}, {"token": None, "response_path": "responses/x.json"}]
+    "credentials", [{"token": None}, {"token": "x"}, {"token": None, "response_path": "responses/x.json"}]
 )
-def test_upload_needs_credentials(proof: dict[str, Any], site: Site) -> None:
+def test_upload_needs_credentials(credentials: dict[str, Any], site: Site) -> None:
     link = site.ask(File)
     before = snapshot(site)
-    assert upload_file(site, link, PDF, **proof).status_code == 403
+    assert upload_file(site, link, PDF, **credentials).status_code == 403
     assert snapshot(site) == before
 
 

@@ -40,26 +40,26 @@ def test_json_answer_is_pending_until_the_workflow_validates_it(site: Site) -> N
         "request_id": link.request_id,
         "status": "pending",
         "data_type": "int",
-        "candidate": 0,
+        "submission": 0,
         "message": "The answer is saved. The workflow checks it before accepting it.",
     }
     assert site.outcome(link) is None
     state = status(site, link)
     assert (state["status"], state["outcome"], state["check"]["state"]) == ("pending", None, "pending")
 
-    site.judge(link, 0, ("value", "3 is odd."))
+    site.record_verdict(link, 0, ("value", "3 is odd."))
     state = status(site, link)
     assert (state["status"], state["check"]["state"]) == ("pending", "rejected")
     assert state["check"]["errors"] == [{"field": "value", "reason": "3 is odd."}]
 
-    assert site.send_json(link, 4).json()["candidate"] == 1
-    site.judge(link, 1)
+    assert site.send_json(link, 4).json()["submission"] == 1
+    site.record_verdict(link, 1)
     state = status(site, link)
     assert (state["status"], state["outcome"], state["check"]["state"]) == ("pending", None, "accepted")
     assert link.wait() == 4
     state = status(site, link)
     assert (state["status"], state["outcome"]["value"]) == ("completed", 4)
-    assert status(site, link, candidate="0")["check"]["state"] == "rejected"
+    assert status(site, link, submission="0")["check"]["state"] == "rejected"
 
 
 def test_retry_returns_the_result_of_the_validation(site: Site) -> None:
@@ -69,12 +69,12 @@ def test_retry_returns_the_result_of_the_validation(site: Site) -> None:
     problem = parse_problem(site.send_json(link, 4, idempotency_key="k"), 422)
     assert [error["field"] for error in problem["errors"]] == ["idempotency_key"]
 
-    site.judge(link, 0, ("value.price", "Too high."))
+    site.record_verdict(link, 0, ("value.price", "Too high."))
     problem = parse_problem(site.send_json(link, 3, idempotency_key="k"), 422)
     assert problem["errors"] == [{"field": "value.price", "reason": "Too high."}]
 
     assert site.send_json(link, 4, idempotency_key="l").status_code == 202
-    site.judge(link, 1)
+    site.record_verdict(link, 1)
     accepted = site.send_json(link, 4, idempotency_key="l")
     assert (accepted.status_code, accepted.json()["status"], accepted.json()["value"]) == (200, "completed", 4)
 
@@ -89,14 +89,14 @@ def test_page_follows_the_validation_of_an_answer(site: Site) -> None:
     assert "Answer accepted" not in kept_page.text
     assert kept_page.action is None
 
-    site.judge(link, 0, ("value", "3 is odd."), ("value", "And small."))
+    site.record_verdict(link, 0, ("value", "3 is odd."), ("value", "And small."))
     again = page_after(site, sent)
     assert "3 is odd. And small." in again.text
     assert (again.fields["value"], again.fields["comment"]) == ("3", "as agreed")
     assert again.fields["idempotency_key"] != fields["idempotency_key"]
 
     sent = site.client.post("/submit", data=again.fields | {"value": "4"})
-    site.judge(link, 1)
+    site.record_verdict(link, 1)
     assert "Your answer passed the check" in page_after(site, sent).text
     link.wait()
     assert "Answer accepted" in page_after(site, sent).text
@@ -108,14 +108,14 @@ def test_others_can_answer_during_a_validation(site: Site) -> None:
     form = parse_page(site.client.get(link.form_url))
     assert "still checking an answer from Ada" in form.text
     sent = site.send_form(link, "4", comment="mine")
-    site.judge(link, 0)
+    site.record_verdict(link, 0)
     link.wait()
 
     page = page_after(site, sent)
     assert "Your answer wasn’t accepted." in page.text
     assert "This answer was accepted" in page.text
     assert "What you sent" in page.text
-    judged = status(site, link, candidate="1")
+    judged = status(site, link, submission="1")
     assert (judged["status"], judged["check"]["state"]) == ("completed", "pending")
 
 
@@ -137,7 +137,7 @@ def test_answer_sent_before_the_deadline_is_still_validated(site: Site) -> None:
     assert "still checking" in parse_page(late).text
     assert "What you sent" in parse_page(late).text
 
-    site.judge(link, 0, ("value", "3 is odd."))
+    site.record_verdict(link, 0, ("value", "3 is odd."))
     assert status(site, link)["status"] == "timed_out"
     rejected = page_after(site, sent)
     assert "The deadline has passed" in rejected.text
@@ -150,7 +150,7 @@ def test_markup_in_validation_errors_is_escaped(site: Site) -> None:
     sent = site.send_form(link, MARKUP, comment=MARKUP)
     for errors in ((), ((f"value.{MARKUP}", MARKUP), ("value", MARKUP))):
         if errors:
-            site.judge(link, 0, *errors)
+            site.record_verdict(link, 0, *errors)
         page = page_after(site, sent)
         assert "alert(1)" in page.text + page.fields.get("value", "")
         assert {str(script["src"]).rpartition("/")[2].partition("?")[0] for script in page.find("script")} <= {
@@ -158,7 +158,7 @@ def test_markup_in_validation_errors_is_escaped(site: Site) -> None:
             "checking.js",
             "drafts.js",
             "fields.js",
-            "moments.js",
+            "datetimes.js",
         }
         assert all(str(image.get("src")).endswith("/icon.svg") for image in page.find("img"))
     # The name of the field and the two reasons, one of them also at its field. The answer is in an input.
@@ -178,4 +178,4 @@ def test_answer_can_be_sent_again_after_an_outage(broken: FaultySite) -> None:
     assert again["idempotency_key"] == fields["idempotency_key"]
     places = {broken.site.client.post("/submit", data=again).headers["location"] for _ in range(2)}
     assert len(places) == 1
-    assert places.pop().endswith("&candidate=0")
+    assert places.pop().endswith("&submission=0")

@@ -187,7 +187,9 @@ def test_show_answers_that_the_workflow_checks(local_store: str) -> None:
     shown = hitl("show", request.request_id, store=local_store)
 
     assert data["status"] == "pending"
-    assert [(each["candidate"], each["state"], each["responder"]) for each in data["checks"]] == [(0, "pending", "Ada")]
+    assert [(each["submission"], each["state"], each["responder"]) for each in data["checks"]] == [
+        (0, "pending", "Ada")
+    ]
     assert "Answer 1 by Ada: pending." in shown.output
 
 

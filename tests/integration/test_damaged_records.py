@@ -134,7 +134,7 @@ async def test_wait_raises_for_a_damaged_answer_that_it_must_validate(
     store: str, damaged: Callable[[str], bytes]
 ) -> None:
     event = await hitl.new_event.aio("checked", data_type=int, validate=lambda value: value > 0)
-    path = f"candidates/{event.request_id[:10]}/{event.request_id[10:]}.0.json"
+    path = f"pending-answers/{event.request_id[:10]}/{event.request_id[10:]}.0.json"
     open_store(store).put(path, damaged(event.request_id))
 
     assert path in await error_of_wait(event)

@@ -23,7 +23,7 @@ def ask() -> Event:
     return hitl.new_event(unique("paths"), data_type=int, prompt="How many hours?", poll_interval_seconds=POLL_SECONDS)
 
 
-PROOFS: dict[str, Callable[[Event, Event], dict[str, str]]] = {
+CREDENTIALS: dict[str, Callable[[Event, Event], dict[str, str]]] = {
     "none": lambda event, other: {},
     "empty": lambda event, other: {"response_path": "", "token": ""},
     "path of another question": lambda event, other: {"response_path": other.response_path},
@@ -40,10 +40,10 @@ PROOFS: dict[str, Callable[[Event, Event], dict[str, str]]] = {
 }
 
 
-@pytest.mark.parametrize("proof", PROOFS)
-def test_only_the_recorded_path_or_the_token_gives_access(proof: str, folder_site: RunningApp) -> None:
+@pytest.mark.parametrize("credentials", CREDENTIALS)
+def test_only_the_recorded_path_or_the_token_gives_access(credentials: str, folder_site: RunningApp) -> None:
     event, other = ask(), ask()
-    sent = PROOFS[proof](event, other)
+    sent = CREDENTIALS[credentials](event, other)
     answer = {"request_id": event.request_id, "value": 1, **sent}
 
     replies = [
@@ -60,7 +60,7 @@ def test_only_the_recorded_path_or_the_token_gives_access(proof: str, folder_sit
 
 def test_a_request_id_is_never_a_path(folder_site: RunningApp) -> None:
     event = ask()
-    proof = {"token": link_to(event).token}
+    credentials = {"token": link_to(event).token}
     for request_id in (
         "%2e%2e",
         "..%2fkeys",
@@ -71,9 +71,9 @@ def test_a_request_id_is_never_a_path(folder_site: RunningApp) -> None:
         "%c3%a9",
     ):
         for address in ("form/{}", "status/{}", "attachment/{}/0", "upload/{}/0"):
-            reply = httpx.get(f"{event.endpoint}/{address.format(request_id)}", params=proof, timeout=60)
+            reply = httpx.get(f"{event.endpoint}/{address.format(request_id)}", params=credentials, timeout=60)
             assert reply.status_code == 404, (address, request_id, reply.text)
-        answer = {"request_id": unquote(request_id), "value": 1, **proof}
+        answer = {"request_id": unquote(request_id), "value": 1, **credentials}
         assert httpx.post(event.api_url, json=answer, timeout=60).status_code == 404
 
 
@@ -101,8 +101,10 @@ def test_an_uploaded_file_is_named_by_its_id_only(folder_site: RunningApp, tmp_p
     secret.write_text("secret")
     event = hitl.new_event(unique("file"), data_type=File, poll_interval_seconds=POLL_SECONDS)
     other = hitl.new_event(unique("file"), data_type=File, poll_interval_seconds=POLL_SECONDS)
-    proof = {"token": link_to(other).token, "name": "../../other.txt"}
-    foreign = httpx.post(f"{other.endpoint}/upload/{other.request_id}", params=proof, content=b"other", timeout=60)
+    credentials = {"token": link_to(other).token, "name": "../../other.txt"}
+    foreign = httpx.post(
+        f"{other.endpoint}/upload/{other.request_id}", params=credentials, content=b"other", timeout=60
+    )
     upload_id = foreign.raise_for_status().json()["upload"]
 
     for path in (str(secret), f"file://{secret}", f"../../{secret}", upload_id, ""):

@@ -150,7 +150,7 @@ class Asker:
         request = run(self._service.request(question.request_id))
         run(self._service.answer(request, Credentials(token=question.token), submission))
 
-    def judge(self, question: Question, number: int, *errors: tuple[str, str]) -> None:
+    def record_verdict(self, question: Question, number: int, *errors: tuple[str, str]) -> None:
         """Stores the verdict on an answer, but no outcome. Each error has a field and a reason."""
         request_id = question.request_id
         write_record(

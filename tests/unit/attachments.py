@@ -11,7 +11,7 @@ import pytest
 
 from flyteplugins.hitl._content import store_attachments
 from flyteplugins.hitl._content.attachments import CannotShow, Draft, Workspace
-from flyteplugins.hitl._content.converters import described, drafted
+from flyteplugins.hitl._content.converters import to_draft, to_show_object
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.blobs import Blobs
 from flyteplugins.hitl._storage.records import Attachment, Question
@@ -21,7 +21,7 @@ def draft(thing: Any) -> Draft:
     """Converts an object to an attachment, and reads its files."""
     with tempfile.TemporaryDirectory() as folder:
         workspace = Workspace(folder=Path(folder), stem="shown-1")
-        converted = drafted(described(thing, workspace), workspace)
+        converted = to_draft(to_show_object(thing, workspace), workspace)
         for file in converted.files:
             if isinstance(file.content, Path):
                 object.__setattr__(file, "content", file.content.read_bytes())

@@ -100,7 +100,7 @@ class SimulatedBackend(Backend):
         found = self._folder(path).get(path)
         return None if found is None else found[0]
 
-    async def listed(self, folder: str, after: str = "") -> AsyncGenerator[ObjectMeta, None]:
+    async def list_objects(self, folder: str, after: str = "") -> AsyncGenerator[ObjectMeta, None]:
         await self._request("list", folder)
         for path, (content, written_at) in sorted(self._folders[folder].items()):
             yield {"path": path, "last_modified": written_at, "size": len(content), "e_tag": None, "version": None}

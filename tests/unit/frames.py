@@ -29,7 +29,7 @@ def floats(bits: Any) -> st.SearchStrategy[float]:
     return st.floats(width=bits)
 
 
-def moments_of(unit: str) -> st.SearchStrategy[Any]:
+def timestamps_of(unit: str) -> st.SearchStrategy[Any]:
     return MOMENTS.map(lambda moment: np.datetime64(moment.isoformat()).astype(f"M8[{unit}]"))
 
 
@@ -46,7 +46,7 @@ def as_zoned(values: list[Any]) -> Any:
     return naive.dt.tz_localize("UTC").dt.tz_convert(ZONE)
 
 
-def as_moments(unit: Any) -> Made:
+def as_timestamps(unit: Any) -> Made:
     return lambda values: pd.Series(
         np.array([np.datetime64("NaT", unit) if value is None else value for value in values], f"M8[{unit}]")
     )
@@ -83,11 +83,11 @@ PANDAS: dict[str, tuple[Made, st.SearchStrategy[Any], bool]] = {
     "string": (as_dtype("string"), TEXT, True),
     "category": (as_dtype(pd.CategoricalDtype(WORDS, ordered=True)), st.sampled_from(WORDS), True),
     "category of int": (as_dtype(pd.CategoricalDtype([3, 1, 2])), st.sampled_from([1, 2, 3]), True),
-    "datetime64[s]": (as_moments("s"), moments_of("s"), True),
-    "datetime64[ms]": (as_moments("ms"), moments_of("ms"), True),
-    "datetime64[us]": (as_moments("us"), moments_of("us"), True),
-    "datetime64[ns]": (as_moments("ns"), moments_of("ns"), True),
-    "datetime64 with a zone": (as_zoned, moments_of("us"), True),
+    "datetime64[s]": (as_timestamps("s"), timestamps_of("s"), True),
+    "datetime64[ms]": (as_timestamps("ms"), timestamps_of("ms"), True),
+    "datetime64[us]": (as_timestamps("us"), timestamps_of("us"), True),
+    "datetime64[ns]": (as_timestamps("ns"), timestamps_of("ns"), True),
+    "datetime64 with a zone": (as_zoned, timestamps_of("us"), True),
     "timedelta64": (as_dtype("timedelta64[us]"), st.timedeltas(timedelta(-9), timedelta(9)), True),
     "object of lists": (as_dtype("object"), st.lists(st.integers(0, 3), max_size=2), True),
 }

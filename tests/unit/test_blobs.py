@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
 
 async def read(blobs: Blobs, digest: str, start: int, end: int) -> bytes:
-    return b"".join([part async for part in blobs.parts(digest, start, end)])
+    return b"".join([part async for part in blobs.stream(digest, start, end)])
 
 
 @pytest.mark.parametrize("size", [0, 5 * 1024 * 1024, 12_345_678])
@@ -29,7 +29,7 @@ async def test_content_is_stored_under_its_hash(size: int, store_url: str, tmp_p
     (tmp_path / "file").write_bytes(content)
     blobs = Blobs(Store.at(store_url))
 
-    assert await blobs.keep(tmp_path / "file") == (hashlib.sha256(content).hexdigest(), size)
+    assert await blobs.put(tmp_path / "file") == (hashlib.sha256(content).hexdigest(), size)
     assert read_objects(store_url) == {f"attachments/{hashlib.sha256(content).hexdigest()}": content}
     assert await read(blobs, hashlib.sha256(content).hexdigest(), 0, size) == content
 
@@ -38,26 +38,26 @@ async def test_content_is_stored_under_its_hash(size: int, store_url: str, tmp_p
 async def test_reads_a_range(start: int, end: int, store_url: str) -> None:
     content = sample_bytes(3_000_000)
     blobs = Blobs(Store.at(store_url))
-    digest, _ = await blobs.keep(content)
+    digest, _ = await blobs.put(content)
 
     assert await read(blobs, digest, start, end) == content[start:end]
 
 
 async def test_the_same_content_is_sent_once(store_url: str) -> None:
-    digest, size = await Blobs(Store.at(store_url)).keep(sample_bytes(1000))
+    digest, size = await Blobs(Store.at(store_url)).put(sample_bytes(1000))
     open_store(store_url).put(f"attachments/{digest}", b"x" * size)
 
-    await Blobs(Store.at(store_url)).keep(sample_bytes(1000))
+    await Blobs(Store.at(store_url)).put(sample_bytes(1000))
 
     # Sending it again would have replaced this.
     assert read_objects(store_url)[f"attachments/{digest}"] == b"x" * size
 
 
 async def test_an_incomplete_object_is_replaced(store_url: str) -> None:
-    digest, _ = await Blobs(Store.at(store_url)).keep(sample_bytes(1000))
+    digest, _ = await Blobs(Store.at(store_url)).put(sample_bytes(1000))
     open_store(store_url).put(f"attachments/{digest}", b"half")
 
-    await Blobs(Store.at(store_url)).keep(sample_bytes(1000))
+    await Blobs(Store.at(store_url)).put(sample_bytes(1000))
 
     assert read_objects(store_url)[f"attachments/{digest}"] == sample_bytes(1000)
 
@@ -79,27 +79,27 @@ async def test_a_file_that_changes_while_it_is_read_is_not_stored(
     monkeypatch.setattr(blobs, "_measure", measure_then_change)
 
     with pytest.raises(ChangedWhileRead):
-        await Blobs(Store.at(store_url)).keep(file)
+        await Blobs(Store.at(store_url)).put(file)
 
     assert read_objects(store_url) == {}
 
 
 async def test_an_object_over_the_limit_is_not_read(store_url: str) -> None:
     blobs = Blobs(Store.at(store_url))
-    digest, _ = await blobs.keep(sample_bytes(1000))
+    digest, _ = await blobs.put(sample_bytes(1000))
 
-    assert await blobs.whole(digest, 1000) == sample_bytes(1000)
+    assert await blobs.read(digest, 1000) == sample_bytes(1000)
     with pytest.raises(DamagedRecord, match="has 1,000 bytes"):
-        await blobs.whole(digest, 999)
+        await blobs.read(digest, 999)
 
 
 async def test_content_that_does_not_match_its_hash_is_rejected(store_url: str) -> None:
     blobs = Blobs(Store.at(store_url))
-    digest, _ = await blobs.keep(sample_bytes(1000))
+    digest, _ = await blobs.put(sample_bytes(1000))
     open_store(store_url).put(f"attachments/{digest}", b"x" * 1000)
 
     with pytest.raises(DamagedRecord, match="was changed by another program"):
-        await blobs.whole(digest, 1000)
+        await blobs.read(digest, 1000)
 
 
 # Streams
@@ -116,7 +116,7 @@ async def chunks(content: bytes, error: Exception | None = None) -> AsyncIterato
 
 
 async def read_upload(store: Store) -> bytes:
-    return await LargeObjects(store).whole(PATH, 64 * 1024 * 1024)
+    return await LargeObjects(store).read(PATH, 64 * 1024 * 1024)
 
 
 @pytest.mark.parametrize("size", [0, 20_000_003])

@@ -12,17 +12,17 @@ from pathlib import Path
 
 import pytest
 
-from flyteplugins.hitl._concurrency import Once, Slots, in_daemon_thread, in_thread, run_to_end, set_within
+from flyteplugins.hitl._concurrency import Once, Slots, in_daemon_thread, in_thread, run_sync, wait_for_event
 
 AT_EXIT = """
 import asyncio, atexit
-from flyteplugins.hitl._concurrency import run_to_end
+from flyteplugins.hitl._concurrency import run_sync
 
 async def work():
     await asyncio.sleep(0)
     print("done")
 
-atexit.register(lambda: run_to_end(work()))
+atexit.register(lambda: run_sync(work()))
 """
 
 GIVEN_UP = """
@@ -30,7 +30,7 @@ import asyncio, random, sys, time
 import obstore
 from obstore.store import LocalStore
 from flyteplugins.hitl._concurrency import BackgroundLoop
-from flyteplugins.hitl._concurrency import run_to_end
+from flyteplugins.hitl._concurrency import run_sync
 
 store = LocalStore(sys.argv[1])
 for number in range(50):
@@ -46,7 +46,7 @@ async def begun():
 
 tasks = []
 for _ in range(200):
-    run_to_end(begun())
+    run_sync(begun())
     background = BackgroundLoop()
     background.submit(begun).result(10)
     background.stop()
@@ -99,7 +99,7 @@ def test_run_to_end_cancels_remaining_tasks() -> None:
         await asyncio.sleep(0)
 
     tasks: list[asyncio.Task[None]] = []
-    run_to_end(work())
+    run_sync(work())
 
     assert ended == ["cancelled"]
 
@@ -110,7 +110,7 @@ async def test_set_within_never_loses_a_cancellation(turns: int) -> None:
     event = asyncio.Event()
 
     async def work() -> None:
-        await set_within(event, 60)
+        await wait_for_event(event, 60)
         await asyncio.sleep(60)
 
     task = asyncio.create_task(work())
@@ -202,7 +202,7 @@ def test_owners_of_slots_take_turns(count: int) -> None:
     order: list[str] = []
 
     async def work(slots: Slots, owner: str) -> None:
-        async with slots.taken(owner):
+        async with slots.acquire(owner):
             order.append(owner)
             await asyncio.sleep(0.01)
 

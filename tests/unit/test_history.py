@@ -32,7 +32,7 @@ def request(request_id: str, *, name: str = "review", turn: int = 1, key: str | 
 
 
 def replaced_by(known: OriginRequests, asked: Request) -> list[str]:
-    return [request.request_id for request in known.enter(asked)[1]]
+    return [request.request_id for request in known.add(asked)[1]]
 
 
 class TestPlaces:

@@ -12,7 +12,7 @@ from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.records import Request, Response
 from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow import runtime
-from flyteplugins.hitl._workflow.runtime import OwnRequests
+from flyteplugins.hitl._workflow.runtime import RequestTracker
 from flyteplugins.hitl.errors import FieldError, StoreUnavailable
 from tests.unit.questions import answer_request, create_request, question, submit_for_validation
 
@@ -52,9 +52,9 @@ def grace(monkeypatch: pytest.MonkeyPatch) -> Grace:
 
 
 @pytest.fixture
-def open_requests(service: Service) -> OwnRequests:
+def open_requests(service: Service) -> RequestTracker:
     """The open requests of the real service."""
-    return OwnRequests(service)
+    return RequestTracker(service)
 
 
 async def outcome_soon(service: Service, request: Request) -> Response | None:
@@ -68,7 +68,7 @@ async def outcome_soon(service: Service, request: Request) -> Response | None:
 
 
 @pytest.mark.asyncio
-async def test_open_requests_are_cancelled_at_exit(service: Service, open_requests: OwnRequests) -> None:
+async def test_open_requests_are_cancelled_at_exit(service: Service, open_requests: RequestTracker) -> None:
     holder = Holder()
     requests = [await create_request(service, question(name=name)) for name in ("one", "two")]
     for request in requests:
@@ -84,7 +84,7 @@ async def test_open_requests_are_cancelled_at_exit(service: Service, open_reques
 
 
 @pytest.mark.asyncio
-async def test_an_answer_is_kept_at_exit(service: Service, open_requests: OwnRequests) -> None:
+async def test_an_answer_is_kept_at_exit(service: Service, open_requests: RequestTracker) -> None:
     holder = Holder()
     request = await create_request(service)
     open_requests.hold(holder, request)
@@ -108,7 +108,7 @@ class UnreachableService(Service):
 @pytest.mark.asyncio
 async def test_an_unavailable_store_does_not_prevent_the_exit(service: Service) -> None:
     unreachable = UnreachableService(service.store, clock=service.clock)
-    open_requests = OwnRequests(unreachable)
+    open_requests = RequestTracker(unreachable)
     holder = Holder()
     for name in ("one", "two"):
         open_requests.hold(holder, await create_request(service, question(name=name)))
@@ -126,7 +126,7 @@ async def test_a_hung_store_does_not_prevent_the_exit(service: Service, monkeypa
             raise AssertionError
 
     monkeypatch.setattr(runtime, "_CLOSING_SECONDS", 0.1)
-    open_requests = OwnRequests(HangingService(service.store, clock=service.clock))
+    open_requests = RequestTracker(HangingService(service.store, clock=service.clock))
     holder = Holder()
     open_requests.hold(holder, await create_request(service))
 
@@ -135,7 +135,7 @@ async def test_a_hung_store_does_not_prevent_the_exit(service: Service, monkeypa
 
 @pytest.mark.asyncio
 async def test_a_request_is_cancelled_if_its_wait_is_cancelled_and_its_event_is_gone(
-    service: Service, open_requests: OwnRequests, monkeypatch: pytest.MonkeyPatch
+    service: Service, open_requests: RequestTracker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runtime, "_GRACE_SECONDS", GRACE)
     request = await create_request(service)
@@ -152,7 +152,7 @@ async def test_a_request_is_cancelled_if_its_wait_is_cancelled_and_its_event_is_
 
 @pytest.mark.asyncio
 async def test_a_request_stays_open_while_its_event_exists(
-    service: Service, open_requests: OwnRequests, grace: Grace
+    service: Service, open_requests: RequestTracker, grace: Grace
 ) -> None:
     """Such as `asyncio.wait_for(event.wait.aio(), 1)` in a loop."""
     request = await create_request(service)
@@ -168,7 +168,7 @@ async def test_a_request_stays_open_while_its_event_exists(
 
 @pytest.mark.asyncio
 async def test_a_request_stays_open_while_another_event_of_it_exists(
-    service: Service, open_requests: OwnRequests, grace: Grace
+    service: Service, open_requests: RequestTracker, grace: Grace
 ) -> None:
     request = await create_request(service)
     first, second = Holder(), Holder()
@@ -187,7 +187,7 @@ async def test_a_request_stays_open_while_another_event_of_it_exists(
 
 @pytest.mark.asyncio
 async def test_a_request_stays_open_if_a_retry_asks_again(
-    service: Service, open_requests: OwnRequests, grace: Grace
+    service: Service, open_requests: RequestTracker, grace: Grace
 ) -> None:
     request = await create_request(service)
     holder = Holder()
@@ -208,7 +208,7 @@ async def test_a_request_stays_open_if_a_retry_asks_again(
 
 
 @pytest.mark.asyncio
-async def test_a_request_with_an_unvalidated_answer_stays_open(service: Service, open_requests: OwnRequests) -> None:
+async def test_a_request_with_an_unvalidated_answer_stays_open(service: Service, open_requests: RequestTracker) -> None:
     """The next run finds and validates the answer."""
     holder, request = Holder(), await create_request(service, question(int, is_validated=True))
     open_requests.hold(holder, request)
@@ -217,7 +217,7 @@ async def test_a_request_with_an_unvalidated_answer_stays_open(service: Service,
     await open_requests.close_all()
     assert await service.response(request) is None
 
-    await service.pending_answers(request).judge(given.number, [FieldError(field="value", reason="Odd.")])
+    await service.pending_answers(request).record_verdict(given.number, [FieldError(field="value", reason="Odd.")])
     await open_requests.close_all()
     outcome = await service.response(request)
     assert outcome is not None

@@ -12,24 +12,24 @@ import pytest
 from flyteplugins.hitl._workflow.requests import (
     MAX_NAME_CHARACTERS,
     MAX_PROMPT_CHARACTERS,
-    checked_function,
-    checked_interval,
-    checked_key,
-    checked_name,
-    checked_prompt,
-    checked_scope,
-    checked_timeout,
+    validate_callback,
+    validate_interval,
+    validate_key,
+    validate_name,
+    validate_prompt,
+    validate_scope,
+    validate_timeout,
 )
 from flyteplugins.hitl.errors import InvalidParameter
 
 CHECKS: dict[str, Callable[[Any], object]] = {
-    "name": checked_name,
-    "prompt": checked_prompt,
-    "scope": checked_scope,
-    "timeout_seconds": checked_timeout,
-    "poll_interval_seconds": checked_interval,
-    "idempotency_key": checked_key,
-    "validate": lambda value: checked_function("validate", value, "the answer"),
+    "name": validate_name,
+    "prompt": validate_prompt,
+    "scope": validate_scope,
+    "timeout_seconds": validate_timeout,
+    "poll_interval_seconds": validate_interval,
+    "idempotency_key": validate_key,
+    "validate": lambda value: validate_callback("validate", value, "the answer"),
 }
 
 
@@ -45,12 +45,16 @@ def test_the_wrong_type_is_an_error(parameter: str, value: object) -> None:
 @pytest.mark.parametrize("name", ["", " "])
 def test_a_blank_name_is_an_error(name: str) -> None:
     with pytest.raises(InvalidParameter, match=r"`name` is empty.*such as"):
-        checked_name(name)
+        validate_name(name)
 
 
 @pytest.mark.parametrize(
     ("check", "limit"),
-    [(checked_name, MAX_NAME_CHARACTERS), (checked_prompt, MAX_PROMPT_CHARACTERS), (checked_key, MAX_NAME_CHARACTERS)],
+    [
+        (validate_name, MAX_NAME_CHARACTERS),
+        (validate_prompt, MAX_PROMPT_CHARACTERS),
+        (validate_key, MAX_NAME_CHARACTERS),
+    ],
 )
 def test_text_has_a_maximum_length(check: Callable[[object], object], limit: int) -> None:
     assert check("x" * limit) == "x" * limit
@@ -68,14 +72,14 @@ def test_invalid_unicode_is_an_error_with_its_position(parameter: str, text: str
 @pytest.mark.parametrize("scope", ["global", None])
 def test_only_the_run_scope_is_supported(scope: object) -> None:
     with pytest.raises(InvalidParameter, match=r'`scope=.*Write `scope="run"`'):
-        checked_scope(scope)
+        validate_scope(scope)
 
 
 @pytest.mark.parametrize(
     ("given_time", "seconds"),
     [(3600, 3600.0), (timedelta(minutes=2), 120.0)],
 )
-@pytest.mark.parametrize("check", [checked_timeout, checked_interval])
+@pytest.mark.parametrize("check", [validate_timeout, validate_interval])
 def test_times_are_seconds_or_timedeltas(check: Callable[[object], float], given_time: object, seconds: float) -> None:
     assert check(given_time) == seconds
     assert type(check(given_time)) is float
@@ -93,10 +97,10 @@ def test_an_impossible_time_is_an_error(parameter: str, given_time: object) -> N
 
 
 def test_an_idempotency_key_is_optional_but_not_empty() -> None:
-    assert checked_key(None) is None
-    assert checked_key("order-17") == "order-17"
+    assert validate_key(None) is None
+    assert validate_key("order-17") == "order-17"
     with pytest.raises(InvalidParameter, match="`idempotency_key` is empty"):
-        checked_key("")
+        validate_key("")
 
 
 class CalledAsync:
@@ -113,7 +117,7 @@ class CalledAsync:
     ids=["plain", "default", "any", "object", "method", "in C"],
 )
 def test_validate_takes_any_callable_with_one_argument(validate: Callable[..., object]) -> None:
-    assert checked_function("validate", validate, "the answer") is validate
+    assert validate_callback("validate", validate, "the answer") is validate
 
 
 @pytest.mark.parametrize(
@@ -123,4 +127,4 @@ def test_validate_takes_any_callable_with_one_argument(validate: Callable[..., o
 )
 def test_validate_with_other_parameters_is_an_error(validate: Callable[..., object]) -> None:
     with pytest.raises(InvalidParameter, match=r"^`validate=.* can't be called with the answer alone: .*one argument"):
-        checked_function("validate", validate, "the answer")
+        validate_callback("validate", validate, "the answer")

@@ -19,7 +19,7 @@ from flyteplugins.hitl._events.answers import (
     MAX_REASON_CHARACTERS,
     NO_REASON,
     Validate,
-    errors_of,
+    run_validator,
 )
 from flyteplugins.hitl.errors import FieldError, Invalid, InvalidAnswer, InvalidParameter, StoreUnavailable
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.asyncio
 
 
 async def reasons_of(validate: Validate, value: object = 3) -> list[tuple[str, str]]:
-    return [(error.field, error.reason) for error in await errors_of(validate, value)]
+    return [(error.field, error.reason) for error in await run_validator(validate, value)]
 
 
 def returning(result: object) -> Validate:
@@ -102,7 +102,7 @@ async def test_raised_reasons(validate: Validate, expected: list[tuple[str, str]
 @pytest.mark.parametrize("result", [5, "", [1], {"price": 5}])
 async def test_invalid_return_values(result: object) -> None:
     with pytest.raises(TypeError, match=r"(?s)`validate=` returned .*Return None or True to accept, False"):
-        await errors_of(returning(result), 3)
+        await run_validator(returning(result), 3)
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ async def test_invalid_return_values(result: object) -> None:
 @pytest.mark.parametrize("wrapped", [lambda validate: validate, as_async], ids=["plain", "async"])
 async def test_other_errors_are_not_rejections(error: Exception, wrapped: Any) -> None:
     with pytest.raises(type(error)) as raised:
-        await errors_of(wrapped(raising(error)), 3)
+        await run_validator(wrapped(raising(error)), 3)
 
     assert raised.value is error
 
@@ -121,7 +121,7 @@ async def test_other_errors_are_not_rejections(error: Exception, wrapped: Any) -
 @pytest.mark.parametrize("error", [SystemExit(3), StopIteration()], ids=repr)
 async def test_errors_that_would_stop_the_event_loop_are_wrapped(error: BaseException) -> None:
     with pytest.raises(RuntimeError, match=type(error).__name__) as raised:
-        await errors_of(raising(error), 3)
+        await run_validator(raising(error), 3)
 
     assert raised.value.__cause__ is error
 
@@ -159,7 +159,7 @@ async def test_plain_functions_do_not_block_the_event_loop() -> None:
             ticks += 1
 
     ticking = asyncio.create_task(tick())
-    await errors_of(lambda value: time.sleep(0.3), 3)
+    await run_validator(lambda value: time.sleep(0.3), 3)
     ticking.cancel()
 
     assert ticks > 5
@@ -167,7 +167,7 @@ async def test_plain_functions_do_not_block_the_event_loop() -> None:
 
 async def test_slow_functions_do_not_block_other_threads() -> None:
     release = threading.Event()
-    checks = [asyncio.create_task(errors_of(lambda value: release.wait(20), 3)) for _ in range(64)]
+    checks = [asyncio.create_task(run_validator(lambda value: release.wait(20), 3)) for _ in range(64)]
     try:
         assert await asyncio.wait_for(asyncio.to_thread(lambda: "free"), 10) == "free"
     finally:

@@ -17,7 +17,7 @@ from flyteplugins.hitl._events.reviews import (
     CHUNK_CHARACTERS,
     CHUNK_ITEMS,
     SNAPSHOT_EVERY,
-    ItemReader,
+    ItemStore,
     Progress,
     chunk_refs,
     split_items,
@@ -133,22 +133,22 @@ def test_items_are_split_into_chunks(sizes: list[int]) -> None:
 @pytest.mark.parametrize(("start", "count"), [(99, 2), (150, 500), (250, 3)])
 async def test_reading_some_items(tmp_path: Path, start: int, count: int) -> None:
     items = [Item(shown=number) for number in range(250)]
-    items_of_store = ItemReader(Store.at(str(tmp_path)))
+    items_of_store = ItemStore(Store.at(str(tmp_path)))
     await items_of_store.put(list(split_items(items)))
 
-    for reader in (items_of_store, ItemReader(Store.at(str(tmp_path)))):
+    for reader in (items_of_store, ItemStore(Store.at(str(tmp_path)))):
         assert list(await reader.items(review_of(items), start, count)) == items[start : start + count]
 
 
 @pytest.mark.asyncio
 async def test_changed_or_missing_items_are_not_shown(tmp_path: Path) -> None:
     items = [Item(shown="a thing")]
-    await ItemReader(Store.at(str(tmp_path))).put(list(split_items(items)))
+    await ItemStore(Store.at(str(tmp_path))).put(list(split_items(items)))
     (file,) = (tmp_path / "items").iterdir()
     file.write_text(file.read_text().replace("a thing", "another"))
 
     with pytest.raises(DamagedRecord, match="contains different items than the question"):
-        await ItemReader(Store.at(str(tmp_path))).items(review_of(items))
+        await ItemStore(Store.at(str(tmp_path))).items(review_of(items))
     file.unlink()
     with pytest.raises(DamagedRecord, match="is missing"):
-        await ItemReader(Store.at(str(tmp_path))).items(review_of(items))
+        await ItemStore(Store.at(str(tmp_path))).items(review_of(items))

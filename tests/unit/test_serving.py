@@ -205,5 +205,5 @@ async def test_an_app_may_fail_for_a_moment(backend: AppService) -> None:
     await app.address()
     for state in [FAILED, ACTIVE] * 5:
         backend.put(await definition(), state)
-        await app.look_after()
+        await app.ensure_running()
         await asyncio.sleep(0.1)

@@ -9,7 +9,7 @@ import pytest
 from starlette.responses import PlainTextResponse
 from starlette.types import Message, Receive, Scope, Send
 
-from flyteplugins.hitl._flyte.endpoint import Answering, probe
+from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
 from flyteplugins.hitl.app.application import BufferingMiddleware
 from tests.support.stub_servers import endless_server
 
@@ -24,7 +24,7 @@ def test_a_slow_reply_does_not_block(beginning: bytes) -> None:
         probed = asyncio.run(probe(endpoint, 0.5))
         assert time.monotonic() - began < 5
 
-    assert probed.who is Answering.NOBODY
+    assert probed.who is ServerKind.NOBODY
     assert "no complete answer within 0.5 seconds" in probed.detail
 
 

@@ -34,7 +34,7 @@ def call(value: object = True, **fields: Any) -> Submission:
 def rejection(submission: Submission, data_type: type[Any] = bool, **fields: Any) -> tuple[str, str]:
     """The field that is rejected, and the reason."""
     with pytest.raises(InvalidAnswer) as caught:
-        submission.checked_value(question(data_type, **fields))
+        submission.validate_value(question(data_type, **fields))
     (error,) = caught.value.errors
     return error.field, error.reason
 
@@ -53,7 +53,7 @@ def response(nonce: str, request_id: str = "abc") -> Response:
 def test_errors_are_valid_unicode(data_type: type[Any], text: str) -> None:
     """The app sends them in UTF-8, which can't encode half of a surrogate pair."""
     try:
-        checked = call(text).checked_value(question(data_type))
+        checked = call(text).validate_value(question(data_type))
     except InvalidAnswer as error:
         assert str(error).encode()  # noqa: PT017
     else:
@@ -61,13 +61,13 @@ def test_errors_are_valid_unicode(data_type: type[Any], text: str) -> None:
 
 
 def test_line_breaks_of_a_form_count_as_one_character() -> None:
-    assert form("a\r\nb").checked_value(question(str, max_characters=3)) == "a\nb"
+    assert form("a\r\nb").validate_value(question(str, max_characters=3)) == "a\nb"
 
 
 class TestDataType:
     def test_correct_or_missing(self) -> None:
-        assert call("true", data_type="bool").checked_value(question()) is True
-        assert call("true", data_type=None).checked_value(question()) is True
+        assert call("true", data_type="bool").validate_value(question()) is True
+        assert call("true", data_type=None).validate_value(question()) is True
 
     @pytest.mark.parametrize("claimed", ["str", "Bool"])
     def test_wrong(self, claimed: str) -> None:
@@ -82,12 +82,12 @@ def test_the_value_is_validated_against_the_stored_schema() -> None:
     create_request = question(int).model_copy(update={"answer_schema": {"type": "integer", "maximum": 10}})
 
     with pytest.raises(InvalidAnswer) as caught:
-        call(11).checked_value(create_request)
+        call(11).validate_value(create_request)
 
     (error,) = caught.value.errors
     assert error.field == "value"
     assert "10" in error.reason
-    assert call(10).checked_value(create_request) == 10
+    assert call(10).validate_value(create_request) == 10
 
 
 class TestNonce:
@@ -104,20 +104,20 @@ class TestNonce:
     def test_identifies_the_outcome_of_a_submission(self) -> None:
         submission = call(idempotency_key="k")
 
-        assert submission.made(response(submission.nonce("abc")))
-        assert not submission.made(response(submission.nonce("abc"), request_id="abd"))
-        assert not call(idempotency_key="l").made(response(submission.nonce("abc")))
+        assert submission.produced(response(submission.nonce("abc")))
+        assert not submission.produced(response(submission.nonce("abc"), request_id="abd"))
+        assert not call(idempotency_key="l").produced(response(submission.nonce("abc")))
 
 
 class TestComment:
     @pytest.mark.parametrize(("typed", "kept"), [("", ""), ("  fine \r\n", "fine"), ("a\r\nb", "a\nb")])
     def test_is_stripped(self, typed: str, kept: str) -> None:
-        assert form(comment=typed).checked_comment() == kept
+        assert form(comment=typed).validate_comment() == kept
 
     @pytest.mark.parametrize("comment", ["x" * (MAX_COMMENT_CHARACTERS + 1), "\ud800", "a\udfff"])
     def test_invalid(self, comment: str) -> None:
         with pytest.raises(InvalidAnswer) as caught:
-            form(comment=comment).checked_comment()
+            form(comment=comment).validate_comment()
 
         (error,) = caught.value.errors
         assert error.field == "comment"
@@ -138,10 +138,10 @@ class Watched(Submission):
 async def test_answers_are_checked_in_another_thread(tmp_path: Path) -> None:
     service = Service(Store.at(str(tmp_path)))
     request = await create_request(service, question(list[bool]))
-    proof = Credentials(response_path=request.response_path)
+    credentials = Credentials(response_path=request.response_path)
     Watched.threads.clear()
 
-    await service.answer(request, proof, Watched(value=[True] * 1_000, channel=Channel.JSON))
+    await service.answer(request, credentials, Watched(value=[True] * 1_000, channel=Channel.JSON))
 
     assert Watched.threads
     assert threading.get_ident() not in Watched.threads

@@ -31,7 +31,7 @@ async def reply_to(service: Service, data_type: Any, **details: Any) -> Terminal
 async def value_of(service: Service, line: str, data_type: Any, **details: Any) -> object:
     reply = await reply_to(service, data_type, **details)
     submission = Submission(value=reply.entries(line), channel=Channel.TERMINAL)
-    return submission.checked_value(reply.request.question)
+    return submission.validate_value(reply.request.question)
 
 
 @pytest.mark.parametrize(
@@ -91,13 +91,13 @@ async def test_questions_that_need_the_form(service: Service, data_type: Any, la
 
 
 async def test_instructions(service: Service) -> None:
-    assert (await reply_to(service, bool, labels=SHIP, initial=True)).invitation().splitlines() == [
+    assert (await reply_to(service, bool, labels=SHIP, initial=True)).instructions().splitlines() == [
         "Suggested: Ship it",
         "To answer “review” here, type y for Ship it or n for Hold and press Enter.",
     ]
-    assert "  1  cat" in (await reply_to(service, Literal["cat", "dog"])).invitation().splitlines()
+    assert "  1  cat" in (await reply_to(service, Literal["cat", "dog"])).instructions().splitlines()
     # Choices that are numbers have no other numbers.
-    assert "  2" in (await reply_to(service, Literal[2, 1])).invitation().splitlines()
+    assert "  2" in (await reply_to(service, Literal[2, 1])).instructions().splitlines()
 
 
 async def test_an_argument_of_a_tool_cannot_imitate_another() -> None:

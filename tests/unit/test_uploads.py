@@ -9,7 +9,7 @@ import pytest
 from flyte.io import File
 
 from flyteplugins.hitl._events.uploads import MAX_NAME_CHARACTERS, UNKNOWN_TYPE, detect_type, file_field, safe_name
-from flyteplugins.hitl._forms.files import FileField, size_in_words
+from flyteplugins.hitl._forms.files import FileField, format_size
 from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.values import FormEntries, InvalidValue
 from flyteplugins.hitl._types import Upload
@@ -80,8 +80,8 @@ def test_the_type_is_detected_from_the_first_bytes(head: bytes, declared: str, n
     ("size", "words"),
     [(1, "1 byte"), (1000, "1 kB"), (3_200_000, "3.2 MB"), (999_960, "1 MB")],
 )
-def test_sizes_in_words(size: int, words: str) -> None:
-    assert size_in_words(size) == words
+def test_formats_sizes(size: int, words: str) -> None:
+    assert format_size(size) == words
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_several_files_keep_their_order() -> None:
     entries = FormEntries([("value", OTHER_ID), ("value", ""), ("value", ID), ("value", OTHER_ID)])
     assert form.parse_form(entries) == [{"upload": OTHER_ID}, {"upload": ID}]
     assert form.parse_form(form.blank()) == []
-    assert list(form.filled([{"upload": ID}, {"upload": OTHER_ID}])) == [
+    assert list(form.fill([{"upload": ID}, {"upload": OTHER_ID}])) == [
         ("value", ""),
         ("value", ID),
         ("value", OTHER_ID),

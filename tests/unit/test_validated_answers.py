@@ -154,7 +154,7 @@ async def test_the_next_attempt_validates_an_answer_after_a_crash(
 async def accept_and_crash(restarts: Restarts, request: Request) -> Check:
     """Stores the verdict but not the response, like a workflow that is killed in between."""
     given = await restarts.submit(request, 4)
-    assert (await restarts.service().pending_answers(request).judge(given.number, ())).accepted
+    assert (await restarts.service().pending_answers(request).record_verdict(given.number, ())).accepted
     assert await restarts.service().response(request) is None
     return given
 
@@ -172,10 +172,10 @@ async def test_an_accepted_answer_is_not_validated_again_after_a_crash(
 async def test_a_verdict_never_changes(restarts: Restarts) -> None:
     request, check = await restarts.ask(), Even()
     given = await restarts.submit(request, 4)
-    candidates = restarts.service().pending_answers(request)
-    await candidates.judge(given.number, [FieldError(field="value", reason="Not today.")])
+    pending_answers = restarts.service().pending_answers(request)
+    await pending_answers.record_verdict(given.number, [FieldError(field="value", reason="Not today.")])
 
-    assert not (await candidates.judge(given.number, ())).accepted
+    assert not (await pending_answers.record_verdict(given.number, ())).accepted
     async with restarts.waiting(request, check) as workflow:
         later = await restarts.submit(request, 6)
         assert await asyncio.wait_for(workflow, 20) == later.response
@@ -260,7 +260,7 @@ async def test_an_answer_sent_many_times_at_once_is_stored_once(restarts: Restar
 
 
 async def test_the_rate_of_answers_is_limited(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("flyteplugins.hitl._events.answers.FREE_ANSWERS", 10)
+    monkeypatch.setattr("flyteplugins.hitl._events.answers.UNTHROTTLED_ANSWERS", 10)
     monkeypatch.setattr("flyteplugins.hitl._events.answers._TURN_SECONDS", 0.05)
     restarts = Restarts(local_store)
     request = await restarts.ask()
@@ -283,7 +283,7 @@ async def test_a_key_belongs_to_its_answer_even_if_that_was_not_saved(
     restarts = Restarts(local_store)
     request = await restarts.ask()
     with monkeypatch.context() as patched:
-        patched.setattr("flyteplugins.hitl._events.answers.FREE_ANSWERS", 0)
+        patched.setattr("flyteplugins.hitl._events.answers.UNTHROTTLED_ANSWERS", 0)
         patched.setattr("flyteplugins.hitl._events.answers._MAX_TURNS", 0)
         with pytest.raises(TooManyAnswers):
             await restarts.submit(request, 3, idempotency_key="k")
@@ -343,7 +343,7 @@ async def test_no_answer_after_the_deadline_even_if_the_apps_clock_is_slow(resta
 async def test_an_answer_at_the_deadline_is_either_stored_or_too_late(restarts: Restarts, number: int) -> None:
     """The answer and the deadline compete for the same entry of the log."""
     request, closing = await restarts.ask(), restarts.service()
-    candidates = restarts.service().pending_answers(request)
+    pending_answers = restarts.service().pending_answers(request)
     response = (await submit_for_validation(restarts.service(), await other_request(restarts), 4)).response
     response = response.model_copy(update={"request_id": request.request_id})
 
@@ -351,7 +351,7 @@ async def test_an_answer_at_the_deadline_is_either_stored_or_too_late(restarts: 
         await asyncio.sleep(number * 0.0005)
         return await closing.pending_answers(request).close()
 
-    check, is_closed = await asyncio.gather(candidates.enter(response, is_in_time=True), close())
+    check, is_closed = await asyncio.gather(pending_answers.add(response, is_in_time=True), close())
 
     assert (check is None) == is_closed
     assert await closing.pending_answers(request).close() == is_closed

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from flyteplugins.hitl._concurrency import run_to_end
+from flyteplugins.hitl._concurrency import run_sync
 from flyteplugins.hitl._events.history import RequestHistory
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import LONGEST_INTERVAL, POLL_SECONDS, Wait, Waiter
@@ -273,7 +273,7 @@ async def test_a_wait_on_a_closed_loop_does_not_disturb_others(service: Service)
     """A script may stop its loop in the middle of a wait."""
     request = await create_request(service)
     waiter = Waiter(service)
-    waiter._waits.add(await asyncio.to_thread(run_to_end, new_wait(request)))
+    waiter._waits.add(await asyncio.to_thread(run_sync, new_wait(request)))
     task = await waiting(waiter, request)
 
     outcome = await answer_request(service, request)

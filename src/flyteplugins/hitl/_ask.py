@@ -77,12 +77,12 @@ class Event(Generic[T]):
         self.api_url = link.api_url
         self.deadline = request.deadline
         self.poll_interval_seconds = asked.interval
-        self._asked = asked
+        self._request = asked
 
     @property
     def curl(self) -> str:
         """The JSON call as a shell command. Replace the value with your answer."""
-        return self._asked.link.curl
+        return self._request.link.curl
 
     @SyncAsync
     async def wait(self) -> T:
@@ -97,7 +97,7 @@ class Event(Generic[T]):
             EventReplaced: A later attempt of the task asked something different under the same name.
             Exception: The `validate=` function failed with an exception that isn't a rejection.
         """
-        return await self._asked.value()
+        return await self._request.value()
 
     @SyncAsync
     async def response(self) -> Outcome[T]:
@@ -109,7 +109,7 @@ class Event(Generic[T]):
         Raises:
             Exception: The `validate=` function failed with an exception that isn't a rejection.
         """
-        return await self._asked.outcome()
+        return await self._request.outcome()
 
     @SyncAsync
     async def cancel(self, reason: str = "") -> Outcome[T]:
@@ -121,24 +121,24 @@ class Event(Generic[T]):
         Returns:
             The final outcome. It may be an answer that came first.
         """
-        return await self._asked.cancel(reason)
+        return await self._request.cancel(reason)
 
     @SyncAsync
     async def status(self) -> Status:
         """Returns the current status without waiting."""
-        return await self._asked.status()
+        return await self._request.status()
 
     def _ipython_display_(self) -> None:
         """Shows the question in a notebook, with a link to its form, and the answer once there is one."""
-        self._asked.show_in_notebook()
+        self._request.show_in_notebook()
 
     def __repr__(self) -> str:
-        return f"Event(name={self.name!r}, data_type={self._asked.answer.name}, request_id={self.request_id!r})"
+        return f"Event(name={self.name!r}, data_type={self._request.answer.name}, request_id={self.request_id!r})"
 
 
-async def only_answer(event: Event[T]) -> T:
+async def wait_or_close(event: Event[T]) -> T:
     """Waits for an event that the caller has no handle on. If the wait is canceled, the question is closed."""
-    return await event._asked.only_value()  # noqa: SLF001
+    return await event._request.value_or_close()  # noqa: SLF001
 
 
 class TypedNewEvent(Protocol[P]):
@@ -298,7 +298,7 @@ async def approve(
     if reason_required != "nothing":
         data_type = Annotated[Approval, ReasonRequired(reason_required)]
     event = await new_event.aio(name, data_type, prompt=prompt, labels=labels, **options)
-    return cast(Approval, await only_answer(event))
+    return cast(Approval, await wait_or_close(event))
 
 
 @SyncAsync
@@ -328,7 +328,7 @@ async def choose(
     by_label = _by_label(options)
     data_type: Any = Literal[tuple(by_label)]
     event = await new_event.aio(name, data_type, prompt=prompt, **_with_fallback_label(more, by_label, several=False))
-    return cast(T, by_label[await only_answer(event)])
+    return cast(T, by_label[await wait_or_close(event)])
 
 
 @SyncAsync
@@ -367,7 +367,7 @@ async def choose_several(
     choice: Any = Literal[tuple(by_label)]
     data_type: Any = Annotated[list[choice], Field(min_length=at_least, max_length=most)]
     event = await new_event.aio(name, data_type, prompt=prompt, **_with_fallback_label(more, by_label, several=True))
-    return [by_label[label] for label in await only_answer(event)]
+    return [by_label[label] for label in await wait_or_close(event)]
 
 
 @SyncAsync
@@ -396,17 +396,17 @@ async def edit(
         ```
     """
     # Imported here to keep `import flyteplugins.hitl` fast.
-    from ._forms.spec import inferred_type
+    from ._forms.spec import infer_type
 
     try:
         event = await new_event.aio(
-            name, inferred_type(value) if data_type is None else data_type, prompt=prompt, initial=value, **options
+            name, infer_type(value) if data_type is None else data_type, prompt=prompt, initial=value, **options
         )
     except UnsupportedType as error:
         if data_type is not None:
             raise
         raise UnsupportedType(f"{error.detail} Or set the type with `data_type=`.") from None
-    return cast(T, await only_answer(event))
+    return cast(T, await wait_or_close(event))
 
 
 def _by_label(options: Any) -> dict[str, Any]:
@@ -499,7 +499,9 @@ def _typed_review(
     return cast(TypedReview[P], SyncAsync(function))
 
 
-def _like(review: TypedReview[P]) -> Callable[[Callable[..., Coroutine[Any, Any, Any]]], TypedNewReview[P]]:
+def _with_signature_of(
+    review: TypedReview[P],
+) -> Callable[[Callable[..., Coroutine[Any, Any, Any]]], TypedNewReview[P]]:
     """Declares that a function takes the parameters of `review`, so that they are written only once."""
 
     def decorate(function: Callable[..., Coroutine[Any, Any, Any]]) -> TypedNewReview[P]:
@@ -574,13 +576,13 @@ async def review(
         ```
     """
     given = locals()
-    from ._workflow.requests import ask_for_review, checked_items
+    from ._workflow.requests import ask_for_review, validate_items
 
-    given["items"] = await checked_items(items)
-    return await only_answer(await ask_for_review(**given)) if given["items"] else []
+    given["items"] = await validate_items(items)
+    return await wait_or_close(await ask_for_review(**given)) if given["items"] else []
 
 
-@_like(review)
+@_with_signature_of(review)
 async def new_review(*arguments: Any, **options: Any) -> Event[list[Any]]:
     """Asks a person for a decision on each item, in one request, and returns immediately.
 

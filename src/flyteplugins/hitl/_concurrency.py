@@ -65,7 +65,7 @@ class ForgivingLoop(_Loop):
         return handle
 
 
-def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_sync(coroutine: Coroutine[Any, Any, T]) -> T:
     """Works like `asyncio.run`, but also while the interpreter shuts down.
 
     `asyncio.run` starts a thread to close the loop's executor, which Python 3.12 refuses during shutdown. It also waits
@@ -143,7 +143,7 @@ def _for_future(work: Callable[..., object], error: BaseException) -> BaseExcept
     return wrapper
 
 
-async def within(seconds: float, call: Awaitable[T]) -> T:
+async def with_timeout(seconds: float, call: Awaitable[T]) -> T:
     """Works like `asyncio.wait_for`, which may swallow a cancellation before Python 3.12."""
     if sys.version_info >= (3, 11):
         async with asyncio.timeout(seconds):
@@ -151,7 +151,7 @@ async def within(seconds: float, call: Awaitable[T]) -> T:
     return await asyncio.wait_for(call, seconds)
 
 
-async def set_within(event: asyncio.Event, seconds: float) -> bool:
+async def wait_for_event(event: asyncio.Event, seconds: float) -> bool:
     """Waits for an event with a timeout, and returns whether it was set.
 
     Before Python 3.12, `asyncio.wait_for` loses a cancellation that arrives together with the timeout.
@@ -164,7 +164,7 @@ async def set_within(event: asyncio.Event, seconds: float) -> bool:
     return event.is_set()
 
 
-async def gather_some(calls: Iterable[Awaitable[T]], at_once: int = 16) -> list[T]:
+async def gather_limited(calls: Iterable[Awaitable[T]], at_once: int = 16) -> list[T]:
     """Works like `asyncio.gather`, but with a limited number of calls at a time."""
     slots = asyncio.Semaphore(at_once)
 
@@ -435,7 +435,7 @@ class Slots:
         self._blocks: dict[object, list[object]] = {}  # By owner. The first block of the first `count` owners runs.
 
     @asynccontextmanager
-    async def taken(self, owner: object = None) -> AsyncIterator[None]:
+    async def acquire(self, owner: object = None) -> AsyncIterator[None]:
         """Waits for a free slot, and keeps it until the block ends. By default, each block has its own owner."""
         block = object()
         owner = owner or block

@@ -21,7 +21,7 @@ logger = logging.getLogger("flyteplugins.hitl")
 
 PREFIX = "FLYTE_HITL_"
 
-OF_TASKS = ("RUN_NAME", "ACTION_NAME")
+TASK_VARIABLES = ("RUN_NAME", "ACTION_NAME")
 """Flyte sets these in the pods of tasks."""
 
 ENDPOINT_PATTERN = "INTERNAL_APP_ENDPOINT_PATTERN"
@@ -32,7 +32,7 @@ Pod = Literal["task", "app"]
 
 def kind_of_pod() -> Pod | None:
     """Whether this process runs in a pod of a task or an app on a Flyte cluster."""
-    if all(os.environ.get(name) for name in OF_TASKS):
+    if all(os.environ.get(name) for name in TASK_VARIABLES):
         return "task"
     return "app" if os.environ.get(ENDPOINT_PATTERN) else None
 
@@ -153,7 +153,7 @@ def _matching(pattern: str, description: str, example: str) -> Parser:
     return parse
 
 
-def _whole(example: int, least: int = 1, most: int = 10**18) -> Parser:
+def _integer(example: int, least: int = 1, most: int = 10**18) -> Parser:
     def parse(where: str, text: str) -> int:
         is_number = text.isascii() and text.isdigit() and len(text) <= 18
         if not is_number or not least <= int(text) <= most:
@@ -178,7 +178,7 @@ def _seconds(where: str, text: str) -> float:
     return seconds
 
 
-def _switch(where: str, text: str) -> bool:
+def _boolean(where: str, text: str) -> bool:
     values = {"true": True, "1": True, "false": False, "0": False}
     if text.lower() not in values:
         raise InvalidParameter(f"{where}{short_repr(text)} is invalid. Use `true` or `false`.")
@@ -214,22 +214,22 @@ _PARSERS: Mapping[str, Parser] = {
     "endpoint": parse_address,
     "identity_header": _text,
     "notify": lambda where, text: SecretStr(text),
-    "max_characters": _whole(Settings.max_characters),
-    "max_body_bytes": _whole(Settings.max_body_bytes),
-    "max_upload_bytes": _whole(Settings.max_upload_bytes),
-    "progress": _switch,
-    "open_browser": _switch,
-    "fsync": _switch,
+    "max_characters": _integer(Settings.max_characters),
+    "max_body_bytes": _integer(Settings.max_body_bytes),
+    "max_upload_bytes": _integer(Settings.max_upload_bytes),
+    "progress": _boolean,
+    "open_browser": _boolean,
+    "fsync": _boolean,
     "public_address": parse_address,
-    "check_endpoint": _switch,
-    "conditions": _switch,
+    "check_endpoint": _boolean,
+    "conditions": _boolean,
     "image": _matching(r"\S+", "the URI of an image", "registry.example.org/flyte-hitl:3.0.0"),
     "cpu": _matching(r"(?=.*[1-9])(\d{1,6}(\.\d{1,3})?|\d{1,9}m)", "a Kubernetes quantity", "`1` or `500m`"),
     "memory": _matching(
         r"(?=.*[1-9])\d{1,15}(\.\d{1,3})?([kMGT]|[KMGT]i)?", "a Kubernetes quantity", "`512Mi` or `1Gi`"
     ),
-    "min_replicas": _whole(0, least=0, most=1000),
-    "max_replicas": _whole(Settings.max_replicas),
+    "min_replicas": _integer(0, least=0, most=1000),
+    "max_replicas": _integer(Settings.max_replicas),
     "service_account": _matching(
         "[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?",
         "the name of a Kubernetes service account, with lowercase letters, digits, hyphens and dots",
@@ -241,7 +241,7 @@ _PARSERS: Mapping[str, Parser] = {
 VARIABLES = tuple(map(variable_of, _PARSERS))
 """The names of all environment variables."""
 
-_OF_KUBERNETES = re.compile(r"_SERVICE_(HOST|PORT)(_\w+)?$|_PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?$")
+_KUBERNETES_VARIABLE = re.compile(r"_SERVICE_(HOST|PORT)(_\w+)?$|_PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?$")
 """Kubernetes sets these in all pods if there is a service called `flyte-hitl…`."""
 
 
@@ -254,7 +254,7 @@ def check_names(variables: Iterable[str] = os.environ) -> None:
     """
     names = [each.removeprefix(PREFIX) for each in VARIABLES]
     for variable in variables:
-        if not variable.upper().startswith(PREFIX) or variable in VARIABLES or _OF_KUBERNETES.search(variable):
+        if not variable.upper().startswith(PREFIX) or variable in VARIABLES or _KUBERNETES_VARIABLE.search(variable):
             continue
         # With this cutoff, `STOR` is similar to `STORE`, and `PORT` isn't.
         similar = get_close_matches(variable.upper().removeprefix(PREFIX), names, n=1, cutoff=0.75)

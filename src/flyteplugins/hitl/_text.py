@@ -49,7 +49,7 @@ def quoted(text: str, limit: int = 40) -> str:
     return f"“{kept}”" if len(text) <= limit else f"“{kept}…”"
 
 
-def clipped(text: str, limit: int = 200) -> str:
+def truncate(text: str, limit: int = 200) -> str:
     return text if len(text) <= limit else text[:limit] + "…"
 
 

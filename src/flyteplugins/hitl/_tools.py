@@ -76,18 +76,18 @@ def requires_approval(tool: Any = None, /, **options: Unpack[ToolOptions]) -> An
         ```
     """
     # A module outlives the task that happens to import it.
-    is_of_task = bool(flyte.ctx()) and sys._getframe(1).f_code.co_name != "<module>"  # noqa: SLF001
-    task_context = contextvars.copy_context() if is_of_task else None
+    is_in_task = bool(flyte.ctx()) and sys._getframe(1).f_code.co_name != "<module>"  # noqa: SLF001
+    task_context = contextvars.copy_context() if is_in_task else None
 
     def guard(function: Callable[..., Any], run: Callable[..., Any]) -> Any:
-        return _guarded(Tool.of(function, options), run, task_context)
+        return _wrap_tool(Tool.of(function, options), run, task_context)
 
     def decorate(tool: Any) -> Any:
         if inspect.isfunction(tool) or inspect.ismethod(tool):
             return guard(tool, tool)
-        from ._flyte.tools import guarded_flyte_tool
+        from ._flyte.tools import guard_flyte_tool
 
-        return guarded_flyte_tool(tool, guard)
+        return guard_flyte_tool(tool, guard)
 
     return decorate if tool is None else decorate(tool)
 
@@ -141,7 +141,7 @@ async def _block_on(step: Callable[..., Any], *args: Any) -> Any:
     return await asyncio.wrap_future(background.submit(functools.partial(step, *args), contextvars.copy_context()))
 
 
-def _guarded(tool: Tool, run: Callable[..., Any], task_context: contextvars.Context | None) -> Callable[..., Any]:
+def _wrap_tool(tool: Tool, run: Callable[..., Any], task_context: contextvars.Context | None) -> Callable[..., Any]:
     """Wraps a tool. It still runs in the caller's thread, or on the caller's event loop."""
 
     @functools.wraps(tool.function)

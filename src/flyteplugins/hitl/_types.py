@@ -124,12 +124,12 @@ class ReasonRequired:
         return handler(source)
 
     def __get_pydantic_json_schema__(self, schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        described = dict(handler.resolve_ref_schema(handler(schema)))
-        reasoned = {"properties": {"reason": {"minLength": 1}}, "required": ["reason"]}
+        base = dict(handler.resolve_ref_schema(handler(schema)))
+        has_reason = {"properties": {"reason": {"minLength": 1}}, "required": ["reason"]}
         if self.to == "both":
-            return {**described, REASON_TO: self.to, "allOf": [reasoned]}
+            return {**base, REASON_TO: self.to, "allOf": [has_reason]}
         decided = {"properties": {"approved": {"const": self.to == "approve"}}}
-        return {**described, REASON_TO: self.to, "if": decided, "then": reasoned}
+        return {**base, REASON_TO: self.to, "if": decided, "then": has_reason}
 
 
 T = TypeVar("T")
@@ -158,12 +158,12 @@ class Channel(str, Enum):
     RUN_ENDED = "run_ended"
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The channel as part of a sentence."""
-        return _WORDS[self]
+        return _CHANNEL_DESCRIPTIONS[self]
 
 
-_WORDS = {
+_CHANNEL_DESCRIPTIONS = {
     Channel.FORM: "through the form",
     Channel.JSON: "through the JSON call",
     Channel.CLI: "on the command line",
@@ -207,7 +207,7 @@ S = TypeVar("S")
 
 
 @dataclass(frozen=True, kw_only=True)
-class OwnType(Generic[T, S]):
+class CustomType(Generic[T, S]):
     """A type registered with `register`, and the type that represents it in forms and records."""
 
     python_type: type[T]
@@ -228,12 +228,12 @@ class OwnType(Generic[T, S]):
 _MARK = "flyteplugins.hitl"
 
 
-def own_type_in(schema: Mapping[str, Any]) -> OwnType[Any, Any] | None:
+def custom_type_of(schema: Mapping[str, Any]) -> CustomType[Any, Any] | None:
     """Returns the registered type of a core schema, if it has one."""
     return (schema.get("metadata") or {}).get(_MARK)
 
 
-_registered: dict[type, OwnType[Any, Any]] = {}
+_registered: dict[type, CustomType[Any, Any]] = {}
 
 
 def register(
@@ -264,12 +264,12 @@ def register(
         raise InvalidParameter(f"`register` takes a class, not {python_type!r}.")
     if not all(map(callable, given)):
         raise InvalidParameter("`to_answer` and `from_answer` must be functions with one parameter.")
-    _registered[python_type] = OwnType(
+    _registered[python_type] = CustomType(
         python_type=python_type, shown_as=shown_as, to_answer=to_answer, from_answer=from_answer
     )
 
 
-def as_shown(annotation: Any, within: frozenset[Any] = frozenset()) -> Any:
+def to_pydantic_type(annotation: Any, within: frozenset[Any] = frozenset()) -> Any:
     """Converts a type to one that pydantic understands: replaces registered types and, on old Pythons, `TypedDict`s.
 
     Args:
@@ -287,7 +287,7 @@ def as_shown(annotation: Any, within: frozenset[Any] = frozenset()) -> Any:
     if not arguments or origin is Literal:
         return annotation
     parts = arguments[:1] if origin is Annotated else arguments
-    shown = (*(as_shown(part, within) for part in parts), *arguments[len(parts) :])
+    shown = (*(to_pydantic_type(part, within) for part in parts), *arguments[len(parts) :])
     if all(one is other for one, other in zip(shown, arguments, strict=True)):
         return annotation
     if origin is Annotated:
@@ -317,8 +317,8 @@ def _as_known_typed_dict(typed_dict: Any, within: frozenset[Any]) -> Any:
 def _as_known_member(hint: Any, is_required: bool, within: frozenset[Any]) -> Any:
     # With postponed annotations, `__required_keys__` is wrong for these.
     if get_origin(hint) in (typing_extensions.Required, typing_extensions.NotRequired):
-        return as_shown(hint, within)
-    shown = as_shown(hint, within)
+        return to_pydantic_type(hint, within)
+    shown = to_pydantic_type(hint, within)
     return shown if is_required else typing_extensions.NotRequired[shown]
 
 

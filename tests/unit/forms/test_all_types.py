@@ -35,7 +35,7 @@ def is_same(one: Any, other: Any) -> bool:
 def test_forms_return_what_they_were_filled_with(name: str, data: st.DataObject) -> None:
     form, value = SPECS[name].form(), data.draw(SHAPES[name].values)
     stored = form.parse_json(plain_json(SHAPES[name].data_type, value))
-    entries = form.filled(stored)
+    entries = form.fill(stored)
 
     if SHAPES[name].is_shown_whole:
         assert is_same(form.parse_form(entries), stored)
@@ -127,7 +127,7 @@ def test_any_form_data_is_accepted_or_rejected_and_can_be_shown_again(name: str,
     known = [field.name for field in form.field(FormEntries(())).walk()]
     value = form.parse_json(plain_json(SHAPES[name].data_type, data.draw(SHAPES[name].values)))
     odd = data.draw(st.lists(st.tuples(NAMES | st.sampled_from(known), TEXTS), max_size=6))
-    entries = FormEntries(data.draw(st.permutations([*form.filled(value), *odd])) if data.draw(st.booleans()) else odd)
+    entries = FormEntries(data.draw(st.permutations([*form.fill(value), *odd])) if data.draw(st.booleans()) else odd)
 
     assert list(form.field(entries, [(field.path, "wrong") for field in form.field(entries).walk()]).walk())
     accepted = parsed(form.parse_form, entries)

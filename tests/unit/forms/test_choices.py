@@ -27,7 +27,7 @@ class TestChoice:
 
     @pytest.mark.parametrize("value", ["a", 1, "1", "=1", True, "true", None, "", '""'])
     def test_forms_distinguish_similar_options(self, value: Any) -> None:
-        filled = dict(self.mixed.form.filled(value))
+        filled = dict(self.mixed.form.fill(value))
 
         assert is_same(self.mixed.parse_form(filled), value)
         assert [choice.is_chosen for choice in self.mixed.field(filled).choices].count(True) == 1
@@ -93,7 +93,7 @@ class TestSeveralChoices:
         answer = AnswerForm(Optional[set[Literal["x", "y"]]])
 
         assert answer.parse_form({"value": ""}) is None
-        assert answer.parse_form(list(answer.form.filled([]))) == []
+        assert answer.parse_form(list(answer.form.fill([]))) == []
 
 
 SHIP = ("Ship it", "Hold")
@@ -205,8 +205,8 @@ class TestOptional:
     def test_initial_text_can_be_empty(self) -> None:
         answer = AnswerForm(Optional[str])
 
-        assert answer.parse_form(dict(answer.form.filled(""))) == ""
-        assert answer.parse_form(dict(answer.form.filled(None))) is None
+        assert answer.parse_form(dict(answer.form.fill(""))) == ""
+        assert answer.parse_form(dict(answer.form.fill(None))) is None
 
     def test_objects_can_be_added(self) -> None:
         answer = AnswerForm(Optional[Item])
@@ -223,7 +223,7 @@ class TestUnion:
 
         assert is_same(answer.parse_json(value), value)
         assert is_same(answer.get(value), value)
-        assert is_same(answer.parse_form(dict(answer.form.filled(value))), value)
+        assert is_same(answer.parse_form(dict(answer.form.fill(value))), value)
 
     def test_people_choose_the_type(self) -> None:
         answer = AnswerForm(Union[int, str])
@@ -274,12 +274,12 @@ class TestRecursiveType:
 
     def test_a_button_shows_them_with_their_defaults(self) -> None:
         chosen = form_data({"value.type": "add", "value.add.left.type": "number"})
-        shown = self.answer.form.acted(chosen, "show:value.add.left:add")
+        shown = self.answer.form.apply_action(chosen, "show:value.add.left:add")
 
         assert shown.one("value.add.left.type") == "add"
         for action in ("show:value.add.left:x", "show:value", "show:value.nothing:add", "show:value.add:add"):
             with pytest.raises(InvalidValue, match="no such button"):
-                self.answer.form.acted(chosen, action)
+                self.answer.form.apply_action(chosen, action)
 
     def test_accepts_deep_values(self) -> None:
         value: Any = {"op": "number", "value": 1.0}

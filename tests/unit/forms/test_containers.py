@@ -169,7 +169,7 @@ class TestDict:
 
     def test_a_name_that_was_empty_from_the_start_is_kept(self) -> None:
         form = self.answer.answer.form()
-        assert form.parse_form(form.filled(form.parse_initial({"": 1, "a": 2}))) == {"": 1, "a": 2}
+        assert form.parse_form(form.fill(form.parse_initial({"": 1, "a": 2}))) == {"": 1, "a": 2}
 
     def test_names_must_match_their_type(self) -> None:
         assert "is not a date" in str(AnswerForm(dict[date, int]).errors({"x": 1}))

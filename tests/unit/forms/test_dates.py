@@ -66,7 +66,7 @@ class TestDatetime:
     def test_microseconds_survive_although_browsers_drop_them(self) -> None:
         form = self.answer.form
         initial = datetime(2026, 1, 31, 14, 30, 15, 123456, tzinfo=timezone.utc)
-        filled = form.filled(initial_json(self.answer.answer, initial))
+        filled = form.fill(initial_json(self.answer.answer, initial))
 
         assert filled.one("value") == "2026-01-31T14:30:15.123"
         assert form.parse_form(filled) == "2026-01-31T14:30:15.123456Z"
@@ -83,7 +83,7 @@ class TestNaiveDatetime:
 
     @given(st.datetimes(), st.datetimes())
     def test_the_exact_value_only_counts_if_the_input_is_unchanged(self, exact: datetime, typed: datetime) -> None:
-        filled = dict(self.answer.form.filled(exact.isoformat()))
+        filled = dict(self.answer.form.fill(exact.isoformat()))
         shown = filled["value"]
         without_seconds = shown.removesuffix(":00") if shown.count(":") == 2 else shown  # As browsers send it.
 

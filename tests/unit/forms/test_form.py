@@ -158,25 +158,25 @@ class TestRowButtons:
     )
 
     def test_new_rows_have_the_defaults_of_their_type(self) -> None:
-        assert dict(self.form.acted(form_data([]), "add:value.items")) == {
+        assert dict(self.form.apply_action(form_data([]), "add:value.items")) == {
             "value.items": "n0",
             "value.items.n0.quantity": "1",
         }
-        assert self.form.acted(form_data([]), "add:value.ship_to").one("value.ship_to.0.entrance") == "front"
+        assert self.form.apply_action(form_data([]), "add:value.ship_to").one("value.ship_to.0.entrance") == "front"
 
     def test_remove(self) -> None:
-        assert list(self.form.acted(self.rows, "remove:value.items:0")) == list(self.rows)[2:]
+        assert list(self.form.apply_action(self.rows, "remove:value.items:0")) == list(self.rows)[2:]
 
     @pytest.mark.parametrize("action", ["up:value.items:1", "down:value.items:0"])
     def test_move(self, action: str) -> None:
-        assert self.form.acted(self.rows, action).rows("value.items") == ("1", "0")
+        assert self.form.apply_action(self.rows, action).rows("value.items") == ("1", "0")
 
     @pytest.mark.parametrize(
         "action", ["add", "add:value.number", "add:request_id", "drop:value.items:0", "remove:value.items:2"]
     )
     def test_rejects_buttons_that_the_form_does_not_have(self, action: str) -> None:
         with pytest.raises(InvalidValue, match="The form has no such button"):
-            self.form.acted(self.rows, action)
+            self.form.apply_action(self.rows, action)
 
 
 class TestFormEntries:

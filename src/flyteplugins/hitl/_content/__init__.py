@@ -15,7 +15,7 @@ from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of
 from ..errors import InvalidParameter
 from .attachments import CannotShow, Workspace
-from .converters import described, drafted
+from .converters import to_draft, to_show_object
 
 MAX_SHOWN = 50
 MAX_TITLE_CHARACTERS = 200
@@ -36,7 +36,7 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
     for number, thing in enumerate(things):
         parameter = f"`show[{number}]`" if is_list else "`show`"
         try:
-            attachments.append(await _stored(thing, number, blobs))
+            attachments.append(await _store_attachment(thing, number, blobs))
         except CannotShow as error:
             raise InvalidParameter(f"{parameter}: {error}") from None
         except (OSError, ChangedWhileRead) as error:
@@ -47,24 +47,24 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
     return _with_names(attachments)
 
 
-async def _stored(thing: object, number: int, blobs: Blobs) -> Attachment:
+async def _store_attachment(thing: object, number: int, blobs: Blobs) -> Attachment:
     # After a cancellation, the thread may still write here.
     with tempfile.TemporaryDirectory(prefix="hitl-show-", ignore_cleanup_errors=True) as folder:
         workspace = Workspace(folder=Path(folder), stem=f"shown-{number + 1}")
-        shown = await in_thread(described, thing, workspace)
-        _check_words(shown)
-        draft = await in_thread(drafted, shown, workspace)
+        shown = await in_thread(to_show_object, thing, workspace)
+        _check_labels(shown)
+        draft = await in_thread(to_draft, shown, workspace)
         files = []
         for each in draft.files:
-            digest, size = await blobs.keep(each.content)
+            digest, size = await blobs.put(each.content)
             files.append(StoredFile(digest=digest, size=size, media_type=each.media_type, file_name=each.file_name))
-        preview = None if draft.preview is None else (await blobs.keep(draft.preview))[0]
+        preview = None if draft.preview is None else (await blobs.put(draft.preview))[0]
     return Attachment(
         kind=draft.kind, title=shown.title, name=shown.name, files=tuple(files), preview=preview, details=draft.details
     )
 
 
-def _check_words(shown: Any) -> None:
+def _check_labels(shown: Any) -> None:
     for field, limit in (("title", MAX_TITLE_CHARACTERS), ("alt", 1_000), ("name", 100)):
         words = getattr(shown, field, "")
         if not isinstance(words, str):

@@ -118,7 +118,7 @@ class Workspace:
     folder: Path
     stem: str
 
-    def named(self, source: Source, name: str, suffix: str = "") -> Source:
+    def name_file(self, source: Source, name: str, suffix: str = "") -> Source:
         """Gives a file the author's name for downloads. If there is none, it keeps its own or gets the stem."""
         if not name and source.file_name:
             return source
@@ -136,7 +136,7 @@ def to_json(value: object) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
 
 
-def fitting(rows: Iterable[T], max_bytes: int = PREVIEW_BYTES) -> list[T]:
+def rows_that_fit(rows: Iterable[T], max_bytes: int = PREVIEW_BYTES) -> list[T]:
     """The first rows that fit on a page."""
     kept: list[T] = []
     for row in rows:
@@ -198,7 +198,7 @@ def is_flyte_file(value: object) -> bool:
 def source_of(value: Any, workspace: Workspace) -> Source:
     """Opens bytes, a path or a `flyte.io.File`, or raises `CannotShow`."""
     if is_flyte_file(value):
-        return _open_path(_downloaded(value, workspace), value.name or value.path.rstrip("/").rpartition("/")[2])
+        return _open_path(_download(value, workspace), value.name or value.path.rstrip("/").rpartition("/")[2])
     if isinstance(value, (bytes, bytearray, memoryview)):
         content = bytes(value)
         return Source(content=content, media_type=media_type_of(content[:HEAD_BYTES]))
@@ -226,7 +226,7 @@ def _open_path(path: Path, file_name: str = "") -> Source:
     return Source(content=path, media_type=media_type_of(head), file_name=_clean(file_name or path.name))
 
 
-def _downloaded(value: Any, workspace: Workspace) -> Path:
+def _download(value: Any, workspace: Workspace) -> Path:
     """Downloads a file once, although it is opened to detect its type and again to convert it."""
     copy = workspace.folder / f"copy-{id(value)}"
     if copy.exists():

@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
-from .._text import clipped, first_line, short_repr, type_of
+from .._text import first_line, short_repr, truncate, type_of
 from ..show import Audio, Diff, Figure, File, Image, Json, Markdown, Pdf, Table, Text, Video
 from .attachments import (
     BINARY,
@@ -33,10 +33,10 @@ from .attachments import (
     Draft,
     Source,
     Workspace,
-    fitting,
     is_a,
     is_flyte_file,
     is_source,
+    rows_that_fit,
     source_of,
     to_json,
 )
@@ -75,7 +75,7 @@ def file(shown: Audio | Video | Pdf | File, workspace: Workspace) -> Draft:
             media_type = media_type.replace("video/", "audio/")  # WebM, MP4 and Ogg may contain only sound.
         if kind not in media_type:
             raise CannotShow(f"it is not {expected}, or show it with `hitl.show.File`.")
-    return Draft(kind=kind, files=(workspace.named(replace(source, media_type=media_type), shown.name),))
+    return Draft(kind=kind, files=(workspace.name_file(replace(source, media_type=media_type), shown.name),))
 
 
 _TEXT_KINDS = {Text: ("text", ".txt", 100_000), Markdown: ("markdown", ".md", 50_000)}
@@ -99,7 +99,7 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
         details["shown_bytes"] = len(preview)
     return Draft(
         kind=kind,
-        files=(workspace.named(replace(source, media_type=TEXT), shown.name, suffix),),
+        files=(workspace.name_file(replace(source, media_type=TEXT), shown.name, suffix),),
         # Invalid UTF-8 is only replaced in the preview.
         preview=preview.removeprefix(b"\xef\xbb\xbf").decode(errors="replace").encode(),
         details=details,
@@ -126,7 +126,7 @@ def tree(shown: Json, workspace: Workspace) -> Draft:
     nodes = preview.node(value, 0)
     return Draft(
         kind="json",
-        files=(workspace.named(replace(source, media_type="application/json"), shown.name),),
+        files=(workspace.name_file(replace(source, media_type="application/json"), shown.name),),
         preview=to_json(nodes),
         details={"is_cut": preview.is_cut},
     )
@@ -217,13 +217,13 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
             source = _lines_source(value, workspace) if is_text else _json_text(_as_json(value), sort_keys=True)
         except CannotShow as error:
             raise CannotShow(f"`{side}`: {error}") from None
-        name = Path(workspace.named(source, shown.name, ".txt" if is_text else ".json").file_name)
+        name = Path(workspace.name_file(source, shown.name, ".txt" if is_text else ".json").file_name)
         files.append(replace(source, media_type=TEXT, file_name=f"{name.stem}.{side}{name.suffix}"))
     before, after = (file.head(MAX_DIFF_BYTES + 1) for file in files)
     old, new = (side.decode(errors="replace").splitlines() for side in (before, after))
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
-    shown_rows = fitting(rows[:MAX_DIFF_ROWS])
+    shown_rows = rows_that_fit(rows[:MAX_DIFF_ROWS])
     return Draft(
         kind="diff",
         files=tuple(files),
@@ -263,20 +263,20 @@ def _diff_rows(old: Sequence[str], new: Sequence[str]) -> Iterator[dict[str, Any
 
 def _block(kind: str, old: Sequence[str], new: Sequence[str], first: int, new_first: int) -> Iterator[dict[str, Any]]:
     for number in range(max(len(old), len(new))):
-        left = [first + number + 1, [[clipped(old[number], _MAX_LINE), False]]] if number < len(old) else None
-        right = [new_first + number + 1, [[clipped(new[number], _MAX_LINE), False]]] if number < len(new) else None
+        left = [first + number + 1, [[truncate(old[number], _MAX_LINE), False]]] if number < len(old) else None
+        right = [new_first + number + 1, [[truncate(new[number], _MAX_LINE), False]]] if number < len(new) else None
         if kind == "equal":
             yield {"kind": "same", "before": left, "after": right}
         elif left is not None and right is not None:
-            left[1], right[1] = _marked(old[number], new[number])
+            left[1], right[1] = _mark_changes(old[number], new[number])
             yield {"kind": "changed", "before": left, "after": right}
         else:
             yield {"kind": "removed" if right is None else "added", "before": left, "after": right}
 
 
-def _marked(old: str, new: str) -> tuple[list[Segment], list[Segment]]:
+def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]]:
     """Splits both lines into segments and marks what changed, unless the lines have little in common."""
-    unmarked = [[clipped(old, _MAX_LINE), False]], [[clipped(new, _MAX_LINE), False]]
+    unmarked = [[truncate(old, _MAX_LINE), False]], [[truncate(new, _MAX_LINE), False]]
     if max(len(old), len(new)) > _MAX_MARKED:
         return unmarked
     words, new_words = _WORDS.findall(old), _WORDS.findall(new)
@@ -339,12 +339,12 @@ def table(shown: Table, workspace: Workspace) -> Draft:
         raise CannotShow(f"`rows={short_repr(shown.rows)}` is not a number of rows. Pass one from 1 to {MAX_ROWS:,}.")
     try:
         rows = _read_rows(shown.frame, shown.rows, workspace)
-        columns = [(clipped(name, MAX_CELL_CHARACTERS), is_number) for name, is_number in rows.columns[:MAX_COLUMNS]]
+        columns = [(truncate(name, MAX_CELL_CHARACTERS), is_number) for name, is_number in rows.columns[:MAX_COLUMNS]]
         cells = (
-            [None if cell is None else clipped(cell, MAX_CELL_CHARACTERS) for cell in row[:MAX_COLUMNS]]
+            [None if cell is None else truncate(cell, MAX_CELL_CHARACTERS) for cell in row[:MAX_COLUMNS]]
             for row in rows.first
         )
-        first = fitting(cells, PREVIEW_BYTES - len(to_json(columns)))
+        first = rows_that_fit(cells, PREVIEW_BYTES - len(to_json(columns)))
     except CannotShow:
         raise
     except Exception as error:  # The libraries raise their own errors, and so may objects in the cells.
@@ -354,7 +354,7 @@ def table(shown: Table, workspace: Workspace) -> Draft:
     is_cut = len(first) < rows.count or len(columns) < len(rows.columns)
     return Draft(
         kind="table",
-        files=(workspace.named(rows.source, shown.name),),
+        files=(workspace.name_file(rows.source, shown.name),),
         preview=to_json({"columns": columns, "rows": first}),
         details={"rows": rows.count, "columns": len(rows.columns), "is_cut": is_cut},
     )
@@ -468,11 +468,11 @@ def picture(image: Image, workspace: Workspace) -> Draft:
     size = None if source.media_type == SVG else _pixels(source)
     return Draft(
         kind="image",
-        files=(workspace.named(source, image.name),),
+        files=(workspace.name_file(source, image.name),),
         details={
             "alt": image.alt,
             **({} if size is None else {"width": size[0], "height": size[1]}),
-            **_withheld(source, size),
+            **_size_warning(source, size),
         },
     )
 
@@ -507,7 +507,7 @@ def _pixels(source: Source) -> tuple[int, int]:
     return int(width), int(height)
 
 
-def _withheld(source: Source, size: tuple[int, int] | None) -> dict[str, str]:
+def _size_warning(source: Source, size: tuple[int, int] | None) -> dict[str, str]:
     """The reason why a page only offers the image as a download, if there is one."""
     if size is not None and size[0] * size[1] > MAX_PIXELS:
         return {"withheld": f"It has {size[0]:,} × {size[1]:,} pixels, too many to show in a browser."}
@@ -619,12 +619,12 @@ CONVERTERS: dict[type[Any], Callable[[Any, Workspace], Draft]] = {
 }
 
 
-def drafted(shown: Any, workspace: Workspace) -> Draft:
+def to_draft(shown: Any, workspace: Workspace) -> Draft:
     """Converts an instance of one of the classes in `hitl.show`, or raises `CannotShow`."""
     return CONVERTERS[type(shown)](shown, workspace)
 
 
-def described(value: Any, workspace: Workspace) -> Any:
+def to_show_object(value: Any, workspace: Workspace) -> Any:
     """Wraps a plain object in the class of `hitl.show` that fits, or raises `CannotShow`."""
     if type(value) in CONVERTERS:
         return value

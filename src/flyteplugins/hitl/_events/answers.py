@@ -62,30 +62,32 @@ _CLOSED_BECAUSE = {
 }
 
 
-def closed(request: Request, outcome: Response) -> RequestClosed:
+def closed_error(request: Request, outcome: Response) -> RequestClosed:
     """The error for an answer to a question that has another outcome."""
     by = f" by {outcome.responder}" if outcome.responder else ""
     reason = _CLOSED_BECAUSE[outcome.status].format(by=by)
     if outcome.channel is Channel.RUN_ENDED:
         reason = "The run has ended, so nothing is waiting for an answer."
-    return _closed(request, outcome, f"Your answer to “{request.question.name}” came too late. {reason}")
+    return _error_with_outcome(request, outcome, f"Your answer to “{request.question.name}” came too late. {reason}")
 
 
-def already_closed(request: Request, outcome: Response) -> RequestClosed:
+def cannot_cancel_error(request: Request, outcome: Response) -> RequestClosed:
     """The error for canceling a question that has an outcome."""
-    return _closed(request, outcome, f"“{request.question.name}” is already closed, so it can't be canceled.")
+    return _error_with_outcome(
+        request, outcome, f"“{request.question.name}” is already closed, so it can't be canceled."
+    )
 
 
-def _closed(request: Request, outcome: Response, detail: str) -> RequestClosed:
+def _error_with_outcome(request: Request, outcome: Response, detail: str) -> RequestClosed:
     kind = DeadlinePassed if outcome.status == "timed_out" else RequestClosed
     form = Form(request.question.answer_schema)
     if form.takes_secrets and outcome.has_value(request):
         # The error goes to a different person than the one who answered.
-        outcome = outcome.model_copy(update={"value": form.masked(outcome.value)})
+        outcome = outcome.model_copy(update={"value": form.mask_secrets(outcome.value)})
     return kind(detail, outcome)
 
 
-def too_late() -> DeadlinePassed:
+def deadline_error() -> DeadlinePassed:
     """The error for an answer after the deadline while an earlier one is still being validated."""
     return DeadlinePassed(
         "Your answer came too late. The deadline has passed, and the workflow is still checking an earlier answer.",
@@ -93,13 +95,13 @@ def too_late() -> DeadlinePassed:
     )
 
 
-def key_of_another_answer() -> InvalidAnswer:
+def reused_key_error() -> InvalidAnswer:
     """The error for two different answers with the same idempotency key."""
     reason = "Another answer was sent with this key. Use a new key for each answer."
     return InvalidAnswer(FieldError(field="idempotency_key", reason=reason))
 
 
-def reasons_in_words(errors: Sequence[FieldError]) -> list[str]:
+def format_errors(errors: Sequence[FieldError]) -> list[str]:
     """Why an answer was rejected, one line per reason, for a terminal."""
     return [
         each.reason if each.field == ROOT else f"{label_from_name(each.field.removeprefix(f'{ROOT}.'))}: {each.reason}"
@@ -140,13 +142,13 @@ class Submission:
         """The nonce of the outcome. It is the same for the same submission sent again."""
         return nonce_for(request_id, self.idempotency_key)
 
-    def made(self, response: Response) -> bool:
+    def produced(self, response: Response) -> bool:
         """Whether this submission was sent before and became the outcome."""
         return bool(self.idempotency_key) and response.nonce == self.nonce(response.request_id)
 
     def response(self, request: Request, now: datetime) -> Response:
         """The outcome if this answer is accepted."""
-        value = self.checked_value(request.question)
+        value = self.validate_value(request.question)
         return Response(
             nonce=self.nonce(request.request_id),
             request_id=request.request_id,
@@ -155,11 +157,11 @@ class Submission:
             rows=self._rows(request.question, value),
             responder=self.responder,
             channel=self.channel,
-            comment=self.checked_comment(),
+            comment=self.validate_comment(),
             responded_at=now,
         )
 
-    def checked_value(self, question: Question) -> JsonValue:
+    def validate_value(self, question: Question) -> JsonValue:
         if self.data_type is not None and self.data_type != question.data_type:
             reason = (
                 f"The question asks for {question.data_type}, not for {quoted(self.data_type)}. "
@@ -172,7 +174,7 @@ class Submission:
         except InvalidValue as error:
             raise invalid_answer(error.problems) from None
 
-    def checked_comment(self) -> str:
+    def validate_comment(self) -> str:
         comment = self.comment.replace("\r\n", "\n").strip()
         try:
             comment.encode()
@@ -195,11 +197,11 @@ def is_resend(question: Question, first: Response, again: Response) -> bool:
 
     Secrets are not compared. Otherwise the reply would confirm a guess to anyone who knows the key.
     """
-    return _sent(question, first) == _sent(question, again)
+    return _comparison_key(question, first) == _comparison_key(question, again)
 
 
-def _sent(question: Question, response: Response) -> bytes:
-    value = Form(question.answer_schema).masked(response.value)
+def _comparison_key(question: Question, response: Response) -> bytes:
+    value = Form(question.answer_schema).mask_secrets(response.value)
     # As JSON, because in Python `1 == True == 1.0`.
     return canonical_json([response.nonce, response.responder, response.channel, response.comment, value])
 
@@ -214,7 +216,7 @@ def invalid_answer(problems: Sequence[ValidationProblem]) -> InvalidAnswer:
     )
 
 
-FREE_ANSWERS = 100
+UNTHROTTLED_ANSWERS = 100
 """People correct an answer a few times. After this many answers, a program is probably trying in a loop, and everyone
 has to take turns. So the workflow and the store keep up, and nobody is locked out."""
 
@@ -228,7 +230,7 @@ _MAX_RESENDS = 32
 HEARTBEAT_SECONDS = 3.0
 """How often a workflow reports that it is still validating an answer."""
 
-_HEARTBEAT_LASTS = timedelta(seconds=5 * HEARTBEAT_SECONDS)
+_HEARTBEAT_TTL = timedelta(seconds=5 * HEARTBEAT_SECONDS)
 
 CheckState = Literal["pending", "checking", "rejected", "accepted"]
 
@@ -274,12 +276,12 @@ class PendingAnswers:
         self._request = request
         self._clock = clock
         request_id = request.request_id
-        self._folder = path_by_origin("candidates", request_id)
+        self._folder = path_by_origin("pending-answers", request_id)
         self._answers = AppendOnlyLog(store, PendingAnswer, self._folder)
         self._verdicts = AppendOnlyLog(store, Verdict, path_by_origin("verdicts", request_id))
         self._heartbeat_path = f"{path_by_origin('checking', request_id)}.json"
 
-    async def enter(self, response: Response, *, is_in_time: bool) -> Check | None:
+    async def add(self, response: Response, *, is_in_time: bool) -> Check | None:
         """Stores an answer for validation, or finds it if it was sent before.
 
         Args:
@@ -302,14 +304,14 @@ class PendingAnswers:
             return None
         answer, _ = await self._store.create(self._answer_path(response), response)
         if not is_resend(self._request.question, answer, response):
-            raise key_of_another_answer()
+            raise reused_key_error()
         if earlier:
             check = await self.check(earlier[0])
             return None if check is None else replace(check, response=answer)
         without_value = answer.model_copy(update={"value": None})
         pending = PendingAnswer(nonce=answer.nonce, request_id=answer.request_id, response=without_value)
-        for number in range(length, max(length, FREE_ANSWERS) + _MAX_TURNS):
-            if number >= FREE_ANSWERS:
+        for number in range(length, max(length, UNTHROTTLED_ANSWERS) + _MAX_TURNS):
+            if number >= UNTHROTTLED_ANSWERS:
                 # Every writer waits before its entry, so the rate is limited without comparing clocks.
                 await asyncio.sleep(jitter(_TURN_SECONDS))
             entry = await self._answers.write(number, pending)
@@ -330,7 +332,7 @@ class PendingAnswers:
         path = self._answer_path(check.response)
         answer = await self._store.read(path, Response)
         if answer is None:
-            raise DamagedRecord(f"{self._store.backend.shown(path)} is missing. Restore it, or ask again.")
+            raise DamagedRecord(f"{self._store.backend.display_path(path)} is missing. Restore it, or ask again.")
         return answer
 
     async def check(self, number: int) -> Check | None:
@@ -359,7 +361,7 @@ class PendingAnswers:
         length = await self._verdicts.length()
         return await self.check(length - 1) if length else None
 
-    async def judge(self, number: int, errors: Sequence[FieldError]) -> Verdict:
+    async def record_verdict(self, number: int, errors: Sequence[FieldError]) -> Verdict:
         """Stores the result of a validation. No errors mean that the answer is accepted.
 
         If another attempt stored a verdict first, returns that one.
@@ -414,7 +416,7 @@ class PendingAnswers:
         return (
             heartbeat is not None
             and heartbeat.number == number
-            and self._clock.now() - heartbeat.seen_at < _HEARTBEAT_LASTS
+            and self._clock.now() - heartbeat.seen_at < _HEARTBEAT_TTL
         )
 
     def _answer_path(self, response: Response) -> str:
@@ -434,7 +436,7 @@ NO_REASON = "The workflow rejected this answer."
 """The reason if the function gives none, such as by returning `False`."""
 
 
-async def errors_of(validate: Validate, value: object) -> tuple[FieldError, ...]:
+async def run_validator(validate: Validate, value: object) -> tuple[FieldError, ...]:
     """Runs the author's function on an answer. A plain function runs in a thread, an async one on this event loop.
 
     Returns:
@@ -448,16 +450,18 @@ async def errors_of(validate: Validate, value: object) -> tuple[FieldError, ...]
         result = await in_daemon_thread(validate, value)
         # Calling an async function only returns a coroutine.
         errors = _returned_errors(await result if inspect.isawaitable(result) else result)
-        return _limited(errors) if errors else ()
+        return _limit_errors(errors) if errors else ()
     except InvalidAnswer as error:
-        return _limited([_within_value(each) for each in error.errors])
+        return _limit_errors([_within_value(each) for each in error.errors])
     except ValidationError as error:
         details = error.errors(include_url=False, include_input=False)
-        return _limited([FieldError(field=".".join(["value", *map(str, e["loc"])]), reason=e["msg"]) for e in details])
+        return _limit_errors(
+            [FieldError(field=".".join(["value", *map(str, e["loc"])]), reason=e["msg"]) for e in details]
+        )
     except HitlError:
         raise  # Some are ValueErrors too, and mean that the function itself misuses this package.
     except (ValueError, AssertionError) as error:
-        return _limited([FieldError(field="value", reason=str(error))])
+        return _limit_errors([FieldError(field="value", reason=str(error))])
 
 
 def _returned_errors(result: object) -> Sequence[FieldError]:
@@ -484,7 +488,7 @@ def _within_value(error: FieldError) -> FieldError:
     return FieldError(field=f"value.{error.field}" if error.field else "value", reason=error.reason)
 
 
-def _limited(errors: Sequence[FieldError]) -> tuple[FieldError, ...]:
+def _limit_errors(errors: Sequence[FieldError]) -> tuple[FieldError, ...]:
     """At least one error, and no more than a page can show."""
     errors = errors or [FieldError(field="value", reason=NO_REASON)]
     kept = [

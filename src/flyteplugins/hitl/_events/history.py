@@ -6,7 +6,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 
-from .._concurrency import Once, gather_some
+from .._concurrency import Once, gather_limited
 from .._storage.records import Request, Response, path_by_origin
 from .._storage.store import Store
 from .._types import Channel
@@ -45,7 +45,7 @@ async def list_requests(store: Store, origin_id: str | None = None) -> list[Requ
 
     folder = _FOLDER if origin_id is None else f"{_FOLDER}/{origin_id}"
     paths = [path async for path in store.paths(folder)]
-    found = await gather_some(map(read, paths), _READS_AT_ONCE)
+    found = await gather_limited(map(read, paths), _READS_AT_ONCE)
     requests = [request for request in found if request is not None]
     return sorted(requests, key=lambda request: (request.created_at, request.request_id))
 
@@ -79,7 +79,7 @@ class OriginRequests:
         for request in self._earlier.values():
             self._places[place_of(request)].append(request)
 
-    def enter(self, request: Request) -> tuple[Request | None, Sequence[Request]]:
+    def add(self, request: Request) -> tuple[Request | None, Sequence[Request]]:
         """Registers a request that this attempt is about to ask.
 
         Returns:

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
-from .._concurrency import gather_some, within
+from .._concurrency import gather_limited, with_timeout
 from .._storage.records import Request, Response
 from .._storage.store import Store
 from ..errors import DamagedRecord, HitlError, RequestNotFound, StoreUnavailable
@@ -72,7 +72,7 @@ class Markers:
 
     async def write_missing(self) -> None:
         """Retries the markers that couldn't be written."""
-        await gather_some(map(self._write, tuple(self._missing)))
+        await gather_limited(map(self._write, tuple(self._missing)))
 
     async def close(self, request: Request, response: Response) -> None:
         """Moves a question to the closed ones of its run and of the store. If that fails, the next reader does it."""
@@ -83,7 +83,7 @@ class Markers:
 
 async def _succeeds(write: Callable[[str], Awaitable[None]], path: str) -> bool:
     try:
-        await within(_WRITE_SECONDS, write(path))
+        await with_timeout(_WRITE_SECONDS, write(path))
     except (StoreUnavailable, asyncio.TimeoutError) as error:
         logger.debug("Could not update the inbox: %s", error)
         return False

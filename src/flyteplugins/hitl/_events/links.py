@@ -72,7 +72,7 @@ class FormLink:
         form = Form(self.request.question.answer_schema)
         if not form.takes_files:
             return ""
-        fields = form.field(form.filled(form.example())).walk()
+        fields = form.field(form.fill(form.example())).walk()
         name = next((each.name for each in fields if isinstance(each, FileField)), None)
         if name is None:
             return ""
@@ -160,12 +160,12 @@ class Links:
         if not hmac.compare_digest(recorded.encode(), _to_bytes(given)):
             raise AccessDenied("The `response_path` does not match this question. Copy it again from the report.")
 
-    def sealed(self, request_id: str, secret: str) -> str:
+    def encrypt(self, request_id: str, secret: str) -> str:
         """Encrypts a secret for a record. The result is always the same, so sending an answer again is safe."""
         sealed = self._cipher(request_id).encrypt(secret.encode(), [request_id.encode()])
         return SEALED + base64.urlsafe_b64encode(sealed).decode()
 
-    def unsealed(self, request_id: str, sealed: str) -> str:
+    def decrypt(self, request_id: str, sealed: str) -> str:
         from cryptography.exceptions import InvalidTag
 
         try:

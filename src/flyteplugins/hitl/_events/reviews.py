@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 from pydantic import JsonValue
 
-from .._concurrency import gather_some, in_thread
+from .._concurrency import gather_limited, in_thread
 from .._forms.containers import decision_schema
 from .._forms.form import Form
-from .._forms.schema import limited_time
+from .._forms.schema import validation_budget
 from .._forms.values import MAX_CHANGE_PARTS, MAX_PROBLEMS, count_parts
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
@@ -41,7 +41,7 @@ async def similar_items(service: Service, request: Request, number: int) -> Sequ
     # In parts, because all items together may be too large for the app's memory.
     for start in range(0, review.count, _ITEMS_AT_ONCE):
         some = await service.review_items.items(review, start, _ITEMS_AT_ONCE)
-        found += [each for each, item in enumerate(some, start) if _is_like(item, wanted)]
+        found += [each for each, item in enumerate(some, start) if _is_similar(item, wanted)]
     return found
 
 
@@ -52,7 +52,7 @@ Decision = tuple[Sequence[int], object]
 async def save_decisions(
     service: Service,
     request: Request,
-    proof: Credentials,
+    credentials: Credentials,
     decisions: Sequence[Decision],
     *,
     withdrawn: Sequence[int] = (),
@@ -63,10 +63,10 @@ async def save_decisions(
 
     The `withdrawn` items become undecided again.
     """
-    await service.authorize(request, proof)
+    await service.authorize(request, credentials)
     await service.check_open(request)
     # Validating 10,000 decisions takes a second.
-    decided = await in_thread(_checked, request, decisions, withdrawn)
+    decided = await in_thread(_validate_decisions, request, decisions, withdrawn)
     # Validating it again would copy a decision for each of its items, before the size is checked.
     batch = Batch.model_construct(
         nonce=nonce_for(request.request_id, idempotency_key),
@@ -85,7 +85,7 @@ async def save_decisions(
 async def submit_review(
     service: Service,
     request: Request,
-    proof: Credentials,
+    credentials: Credentials,
     *,
     seen: int,
     comment: str = "",
@@ -100,7 +100,7 @@ async def submit_review(
         ReviewMoved: Others have made decisions since then.
         InvalidAnswer: Some items are undecided, but all decisions are required.
     """
-    await service.authorize(request, proof)
+    await service.authorize(request, credentials)
     state = await service.progress.review_state(request.request_id)
     review = review_of(request)
     if state.number != seen and await service.response(request) is None:
@@ -110,7 +110,7 @@ async def submit_review(
         )
     left = review.count - len(state.decided)
     if left and not review.allow_partial:
-        raise InvalidAnswer(FieldError(field="value", reason=undecided(left, review.count)))
+        raise InvalidAnswer(FieldError(field="value", reason=undecided_message(left, review.count)))
     submission = Submission(
         value=[state.decided.get(number) for number in range(review.count)],
         channel=Channel.FORM,
@@ -118,7 +118,7 @@ async def submit_review(
         responder=responder,
         idempotency_key=idempotency_key,
     )
-    return await service.answer(request, proof, submission)
+    return await service.answer(request, credentials, submission)
 
 
 async def changed_suggestions(service: Service, request: Request, response: Response) -> tuple[Change, ...]:
@@ -152,7 +152,7 @@ def form_to_fill(request: Request) -> Form:
     return Form(request.question.answer_schema) if request.question.review is None else decision_form(request)
 
 
-def undecided(left: int, count: int) -> str:
+def undecided_message(left: int, count: int) -> str:
     are = "item is" if left == 1 else "items are"
     return f"{left:,} of {count:,} {are} undecided. Decide on the rest first."
 
@@ -170,8 +170,10 @@ def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
             raise InvalidAnswer(FieldError(field="decisions", reason=reason))
 
 
-@limited_time()
-def _checked(request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int]) -> dict[int, JsonValue]:
+@validation_budget()
+def _validate_decisions(
+    request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int]
+) -> dict[int, JsonValue]:
     count = review_of(request).count
     question = request.question.model_copy(update={"answer_schema": decision_schema(request.question.answer_schema)})
     if len(decisions) > count or len(withdrawn) > count:
@@ -182,14 +184,14 @@ def _checked(request: Request, decisions: Sequence[Decision], withdrawn: Sequenc
     for items, decision in decisions:
         _check_numbers(request, items, "items")
         try:
-            value = Submission(value=decision, channel=Channel.FORM).checked_value(question)
+            value = Submission(value=decision, channel=Channel.FORM).validate_value(question)
         except InvalidAnswer as error:
-            raise InvalidAnswer(*_at(items, error.errors)) from None
+            raise InvalidAnswer(*_errors_for_items(items, error.errors)) from None
         checked.update(dict.fromkeys(items, value))
     return checked
 
 
-def _at(items: Iterable[int], errors: Sequence[FieldError]) -> list[FieldError]:
+def _errors_for_items(items: Iterable[int], errors: Sequence[FieldError]) -> list[FieldError]:
     found = (FieldError(field=f"{number}.{each.field}", reason=each.reason) for number in items for each in errors)
     return list(islice(found, MAX_PROBLEMS))
 
@@ -202,7 +204,7 @@ def _check_numbers(request: Request, numbers: Iterable[int], field: str) -> None
             raise InvalidAnswer(FieldError(field=field, reason=reason))
 
 
-def _is_like(item: Item, other: Item) -> bool:
+def _is_similar(item: Item, other: Item) -> bool:
     if item.group is not None or other.group is not None:
         return item.group == other.group
     return item.shown == other.shown
@@ -237,7 +239,7 @@ def chunk_refs(chunks: Iterable[Items]) -> tuple[Chunk, ...]:
     return tuple(Chunk(digest=chunk.digest(), count=len(chunk.items)) for chunk in chunks)
 
 
-class ItemReader:
+class ItemStore:
     """The items of a store's reviews."""
 
     def __init__(self, store: Store) -> None:
@@ -245,7 +247,7 @@ class ItemReader:
 
     async def put(self, chunks: Sequence[Items]) -> None:
         """Stores items. Safe to repeat."""
-        await gather_some(self._store.create(_items_path(chunk.digest()), chunk) for chunk in chunks)
+        await gather_limited(self._store.create(_items_path(chunk.digest()), chunk) for chunk in chunks)
 
     async def items(self, review: Review, start: int = 0, count: int | None = None) -> Sequence[Item]:
         """Reads some items of a review, in order.
@@ -261,7 +263,7 @@ class ItemReader:
                 first = first if wanted else position
                 wanted.append(chunk)
             position += chunk.count
-        items = [item for chunk in await gather_some(map(self._read, wanted)) for item in chunk.items]
+        items = [item for chunk in await gather_limited(map(self._read, wanted)) for item in chunk.items]
         return items[start - first : end - first]
 
     async def _read(self, chunk: Chunk) -> Items:
@@ -336,7 +338,7 @@ class Progress:
             batches = [batch for batch in read[: read.index(None) if None in read else None] if batch is not None]
             state = state.after(*batches)
             if None in read:
-                self._keep(request_id, state)
+                self._cache_state(request_id, state)
                 return state
             at_once = _CALLS_AT_ONCE
 
@@ -353,7 +355,7 @@ class Progress:
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
             state = replace(state, snapshot=state.number)
-        self._keep(request_id, state)
+        self._cache_state(request_id, state)
         return state
 
     async def _last_snapshot(self, request_id: str) -> ReviewState:
@@ -365,7 +367,7 @@ class Progress:
             number=snapshot.number, decided=snapshot.decided, nonces=snapshot.nonces, snapshot=snapshot.number
         )
 
-    def _keep(self, request_id: str, state: ReviewState) -> None:
+    def _cache_state(self, request_id: str, state: ReviewState) -> None:
         cached = self._cache.pop(request_id, None)
         # Concurrent calls may finish in any order.
         self._cache[request_id] = state if cached is None or cached.number <= state.number else cached

@@ -21,13 +21,13 @@ from .._storage.records import REQUEST_ID, Origin, Question, Request, Response, 
 from .._storage.store import Clock, Store, StoreClock, new_nonce
 from .._types import Channel, Status
 from ..errors import DamagedRecord, InvalidAnswer, RequestNotFound, StoreUnavailable
-from .answers import Check, PendingAnswers, Submission, closed, is_resend, too_late
+from .answers import Check, PendingAnswers, Submission, closed_error, deadline_error, is_resend
 from .history import OriginRequests, Place, RequestHistory, list_requests, place_of, request_path, was_abandoned
 from .inbox import Markers
 from .links import Credentials, Links, signing_key
 from .process_lock import has_process_ended, process_lock
-from .reviews import ItemReader, Progress
-from .uploads import Uploads, checked_changes
+from .reviews import ItemStore, Progress
+from .uploads import Uploads, validate_changes
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -60,7 +60,7 @@ class Service:
         # Called with the request's ID when this process stores an answer for validation.
         self.answer_listeners: list[Callable[[str], None]] = []
         self.uploads = Uploads(store, self.clock)
-        self.review_items = ItemReader(store)
+        self.review_items = ItemStore(store)
         self.progress = Progress(store)
         self.markers = Markers(store)
         self._links: Once[Links] = Once()
@@ -83,7 +83,7 @@ class Service:
 
         return await self._links.get(load)
 
-    async def links_now(self) -> Links:
+    async def reload_links(self) -> Links:
         """Like `links`, but reads the key again, in case the store was emptied and has a new one."""
         links, key = await self.links(), await signing_key(self.store)
         if not links.is_signed_with(key.secret):
@@ -159,7 +159,7 @@ class Service:
         """Returns a request that an earlier attempt asked, or creates it. Closes the requests that it replaces."""
         # The task may be killed at any point. So it closes the replaced requests before it creates the new one, and the
         # next attempt closes those that are left.
-        earlier, replaced = known.enter(request)
+        earlier, replaced = known.add(request)
         response = None if earlier is None else await self.response(earlier)
         if earlier is not None and was_abandoned(response):
             return earlier, response
@@ -217,32 +217,32 @@ class Service:
         outcomes = [await self.response(each) for each in await self.requests_of(origin) if place_of(each) == place]
         return any(outcome is not None and not was_abandoned(outcome) for outcome in outcomes)
 
-    async def opened(self, request_id: str, proof: Credentials) -> Request:
+    async def authorized_request(self, request_id: str, credentials: Credentials) -> Request:
         """Reads a request, and checks the caller's credentials."""
         request = await self.request(request_id)
-        await self.authorize(request, proof)
+        await self.authorize(request, credentials)
         return request
 
-    async def authorize(self, request: Request, proof: Credentials) -> None:
+    async def authorize(self, request: Request, credentials: Credentials) -> None:
         """Raises `AccessDenied` if the caller may not access the request."""
-        proof.check(request, await self.links())
+        credentials.check(request, await self.links())
 
     async def response(self, request: Request) -> Response | None:
         """Reads the outcome of a request, or returns `None` while it is open."""
         response = await self.store.read(request.response_path, Response)
         if response is not None:
-            self._tell_outcome(response)
+            self._notify_listeners(response)
         return response
 
     async def value(self, request: Request, response: Response) -> JsonValue:
         """The value of an outcome for the workflow, with its secrets decrypted and its files located."""
         links = await self.links()
 
-        def unsealed(secret: JsonValue) -> JsonValue:
-            return links.unsealed(request.request_id, secret) if isinstance(secret, str) else secret
+        def decrypt(secret: JsonValue) -> JsonValue:
+            return links.decrypt(request.request_id, secret) if isinstance(secret, str) else secret
 
-        located = partial(self.uploads.as_file, request.request_id)
-        return Form(request.question.answer_schema).mapped(response.value, {"secret": unsealed, "file": located})
+        locate = partial(self.uploads.as_file, request.request_id)
+        return Form(request.question.answer_schema).transform(response.value, {"secret": decrypt, "file": locate})
 
     async def status(self, request: Request) -> Status:
         response, latest = await self.response(request), await self.latest_check(request)
@@ -258,7 +258,7 @@ class Service:
 
     # Answering
 
-    async def answer(self, request: Request, proof: Credentials, submission: Submission) -> Response | Check:
+    async def answer(self, request: Request, credentials: Credentials, submission: Submission) -> Response | Check:
         """Accepts an answer, or stores it for the workflow to validate.
 
         Returns:
@@ -272,47 +272,49 @@ class Service:
             TooManyAnswers: Others are sending too many answers.
             StoreUnavailable: It is unknown whether the answer was stored. Sending it again is safe.
         """
-        await self.authorize(request, proof)
+        await self.authorize(request, credentials)
         now = await self.now()
         outcome = None
         # For other answers, the write below finds out whether there is an outcome.
         if request.question.is_validated or request.process is not None or request.is_past_deadline(now):
             outcome = await self.settle(request)
-        if outcome is not None and not submission.made(outcome):
-            raise closed(request, outcome)
+        if outcome is not None and not submission.produced(outcome):
+            raise closed_error(request, outcome)
         try:
-            response = await self._checked(request, submission, now)
+            response = await self._validate(request, submission, now)
         except InvalidAnswer:
             # If the question is closed, correcting the answer would not help.
             outcome = outcome or await self.settle(request)
             if outcome is not None:
-                raise closed(request, outcome) from None
+                raise closed_error(request, outcome) from None
             raise
         if outcome is None and request.question.is_validated:
-            return await self._keep(request, response)
+            return await self._queue_for_validation(request, response)
         if outcome is None:
             outcome = await self._decide(request, response)
         if outcome is not response and not is_resend(request.question, outcome, response):
-            raise closed(request, outcome)
+            raise closed_error(request, outcome)
         return outcome
 
-    async def _checked(self, request: Request, submission: Submission, now: datetime) -> Response:
+    async def _validate(self, request: Request, submission: Submission, now: datetime) -> Response:
         # Ten thousand decisions take a second to check, and others are waiting for the app.
         response = await in_thread(submission.response, request, now)
         question, value, links = request.question, response.value, await self.links()
         if question.table is not None:
-            value = await checked_changes(self.store, question.table, value)
-        value = await self.uploads.resolved(request.request_id, question, value)
-        seal = {"secret": lambda secret: links.sealed(request.request_id, str(secret))}
-        return response.model_copy(update={"value": await in_thread(Form(question.answer_schema).mapped, value, seal)})
+            value = await validate_changes(self.store, question.table, value)
+        value = await self.uploads.resolve(request.request_id, question, value)
+        seal = {"secret": lambda secret: links.encrypt(request.request_id, str(secret))}
+        return response.model_copy(
+            update={"value": await in_thread(Form(question.answer_schema).transform, value, seal)}
+        )
 
-    async def _keep(self, request: Request, response: Response) -> Check:
+    async def _queue_for_validation(self, request: Request, response: Response) -> Check:
         """Stores an answer for the workflow to validate."""
         is_in_time = not request.is_past_deadline(response.responded_at)
-        check = await self.pending_answers(request).enter(response, is_in_time=is_in_time)
+        check = await self.pending_answers(request).add(response, is_in_time=is_in_time)
         if check is None:
             outcome = await self.settle(request)
-            raise too_late() if outcome is None else closed(request, outcome)
+            raise deadline_error() if outcome is None else closed_error(request, outcome)
         for listener in self.answer_listeners:
             listener(request.request_id)
         await self.ring(request.request_id)
@@ -321,9 +323,9 @@ class Service:
     async def check_open(self, request: Request) -> None:
         outcome = await self.settle(request)
         if outcome is not None:
-            raise closed(request, outcome)
+            raise closed_error(request, outcome)
         if request.is_past_deadline(await self.now()):
-            raise too_late()
+            raise deadline_error()
 
     # Closing
 
@@ -417,7 +419,7 @@ class Service:
     async def _decide(self, request: Request, response: Response) -> Response:
         """Writes the outcome unless there is one, and returns the one that counts."""
         outcome, _ = await self.store.create(request.response_path, response)
-        self._tell_outcome(outcome)
+        self._notify_listeners(outcome)
         notices = [self.markers.close(request, outcome)]
         if response.channel is not Channel.TIMER:  # Waiting tasks know the deadline anyway.
             notices.append(self.ring(request.request_id))
@@ -432,7 +434,7 @@ class Service:
         except (StoreUnavailable, asyncio.TimeoutError) as error:
             logger.debug("Could not ring for %s: %s", request_id, error)
 
-    def _tell_outcome(self, outcome: Response) -> None:
+    def _notify_listeners(self, outcome: Response) -> None:
         for listener in tuple(self.outcome_listeners):
             listener(outcome)
 
@@ -440,14 +442,14 @@ class Service:
 async def successor_of(service: Service, request: Request) -> str | None:
     """The ID of the last request in the chain that replaced a closed one, or `None`."""
     chain = [request.request_id]
-    current = await _next(service, request)
+    current = await _direct_successor(service, request)
     while current is not None and current.request_id not in chain:
         chain.append(current.request_id)
-        current = await _next(service, current)
+        current = await _direct_successor(service, current)
     return chain[-1] if len(chain) > 1 else None
 
 
-async def _next(service: Service, request: Request) -> Request | None:
+async def _direct_successor(service: Service, request: Request) -> Request | None:
     response = await service.response(request)
     if response is None or not was_abandoned(response):
         return None

@@ -15,13 +15,13 @@ from typing import Any
 
 from pydantic import JsonValue
 
-from .._concurrency import Slots, gather_some, in_thread
-from .._forms.files import UPLOAD_ID, FileField, size_in_words, types_in_words
+from .._concurrency import Slots, gather_limited, in_thread
+from .._forms.files import UPLOAD_ID, FileField, format_media_types, format_size
 from .._forms.form import Form
 from .._forms.frames import FrameTable, read_changes
 from .._forms.values import MAX_PROBLEMS, ROOT, InvalidValue
 from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
-from .._storage.records import Question, StoredFile, Uploaded
+from .._storage.records import Question, StoredFile, UploadRecord
 from .._storage.store import Clock, Store, new_nonce
 from .._text import quoted
 from .._types import Change, Upload
@@ -40,7 +40,7 @@ UNKNOWN_TYPE = "application/octet-stream"
 _MAX_RAW_NAME_CHARACTERS = 1_000
 _IN_MEMORY_BYTES = 64 * 1024
 
-_sending = Slots(4, per_owner=64)
+_upload_slots = Slots(4, per_owner=64)
 """Limits the parts of uploads in memory. Each takes up to 25 MB until the store has it."""
 
 
@@ -54,7 +54,7 @@ class Uploads:
 
     async def receive(
         self, request_id: str, limits: Upload, chunks: AsyncIterable[bytes], *, name: str, media_type: str
-    ) -> Uploaded:
+    ) -> UploadRecord:
         """Streams a file to the store.
 
         Raises:
@@ -79,7 +79,7 @@ class Uploads:
         upload_id = base32(secrets.token_bytes(16))
         async with aclosing(_in_parts(counted(), request_id)) as parts:
             await self._objects.put_stream(_content_path(request_id, upload_id), parts)
-        record = Uploaded(
+        record = UploadRecord(
             nonce=new_nonce(),
             request_id=request_id,
             upload_id=upload_id,
@@ -92,44 +92,44 @@ class Uploads:
         await self._store.create(_record_path(request_id, upload_id), record)
         return record
 
-    async def read(self, request_id: str, upload_id: str) -> Uploaded:
+    async def read(self, request_id: str, upload_id: str) -> UploadRecord:
         record = None
         if UPLOAD_ID.fullmatch(upload_id):
-            record = await self._store.read(_record_path(request_id, upload_id), Uploaded)
+            record = await self._store.read(_record_path(request_id, upload_id), UploadRecord)
         if record is None or (record.request_id, record.upload_id) != (request_id, upload_id):
             raise _not_found()
         return record
 
-    def content(self, upload: Uploaded) -> AsyncIterator[bytes]:
+    def content(self, upload: UploadRecord) -> AsyncIterator[bytes]:
         return self._objects.stream(_content_path(upload.request_id, upload.upload_id), 0, upload.size)
 
-    async def resolved(self, request_id: str, question: Question, value: JsonValue) -> JsonValue:
+    async def resolve(self, request_id: str, question: Question, value: JsonValue) -> JsonValue:
         """Replaces the IDs of uploads in an answer with what the record needs: name, type, size and hash."""
         form = Form(question.answer_schema)
         if not form.takes_files:
             return value
         files: list[JsonValue] = []
-        await in_thread(form.mapped, value, {"file": files.append})
+        await in_thread(form.transform, value, {"file": files.append})
         found = await self._find(request_id, list(map(_id_of, files)))
         fields = await in_thread(_file_fields, form, value)
         errors = list(islice((each for field in fields for each in _errors(field, found)), MAX_PROBLEMS))
         if errors:
             raise InvalidAnswer(*errors)
-        return form.mapped(value, {"file": lambda leaf: _description(found[_id_of(leaf)])})
+        return form.transform(value, {"file": lambda leaf: _description(found[_id_of(leaf)])})
 
-    async def _find(self, request_id: str, ids: Sequence[str]) -> dict[str, Uploaded]:
+    async def _find(self, request_id: str, ids: Sequence[str]) -> dict[str, UploadRecord]:
         """Reads the uploads with these IDs. Missing ones are left out."""
         if len(ids) > MAX_FILES:
             reason = f"The answer has {len(ids):,} files. The limit is {MAX_FILES:,}. Send fewer."
             raise InvalidAnswer(FieldError(field=ROOT, reason=reason))
 
-        async def find(upload_id: str) -> Uploaded | None:
+        async def find(upload_id: str) -> UploadRecord | None:
             try:
                 return await self.read(request_id, upload_id)
             except UploadNotFound:
                 return None
 
-        found = await gather_some(map(find, set(ids)))
+        found = await gather_limited(map(find, set(ids)))
         return {upload.upload_id: upload for upload in found if upload is not None}
 
     def as_file(self, request_id: str, leaf: JsonValue) -> JsonValue:
@@ -195,7 +195,7 @@ def detect_type(head: bytes, declared: str, name: str) -> str:
 def check_size(size: int, name: str, limits: Upload) -> None:
     if limits.max_bytes is not None and size > limits.max_bytes:
         raise UploadTooLarge(
-            f"{quoted(name)} is too large. The limit is {size_in_words(limits.max_bytes)} ({limits.max_bytes:,} bytes)."
+            f"{quoted(name)} is too large. The limit is {format_size(limits.max_bytes)} ({limits.max_bytes:,} bytes)."
         )
 
 
@@ -203,7 +203,7 @@ def _check_type(media_type: str, name: str, limits: Upload) -> None:
     if not limits.takes_type(media_type):
         reason = "its type is unknown" if media_type == UNKNOWN_TYPE else f"its type is {media_type}"
         raise MediaTypeRefused(
-            f"{quoted(name)} can't be uploaded: {reason}. Upload one of these: {types_in_words(limits)}."
+            f"{quoted(name)} can't be uploaded: {reason}. Upload one of these: {format_media_types(limits)}."
         )
 
 
@@ -234,12 +234,12 @@ async def _in_parts(chunks: AsyncIterable[bytes], request_id: str) -> AsyncGener
             room = PART_BYTES - part.tell()
             await in_thread(part.write, chunk[:room])
             if part.tell() == PART_BYTES:
-                async with _sending.taken(request_id):
+                async with _upload_slots.acquire(request_id):
                     yield await in_thread(_take_all, part)
                     yield b""  # The store asks for more only after it has the part.
                 await in_thread(part.write, chunk[room:])
         if part.tell():
-            async with _sending.taken(request_id):
+            async with _upload_slots.acquire(request_id):
                 yield await in_thread(_take_all, part)
 
 
@@ -252,10 +252,10 @@ def _take_all(file: SpooledTemporaryFile[bytes]) -> bytes:
 
 
 def _file_fields(form: Form, value: JsonValue) -> list[FileField]:
-    return [each for each in form.field(form.filled(value)).walk() if isinstance(each, FileField)]
+    return [each for each in form.field(form.fill(value)).walk() if isinstance(each, FileField)]
 
 
-def _errors(field: FileField, found: Mapping[str, Uploaded]) -> Iterator[FieldError]:
+def _errors(field: FileField, found: Mapping[str, UploadRecord]) -> Iterator[FieldError]:
     for number, upload_id in enumerate(field.uploads):
         try:
             if upload_id not in found:
@@ -272,7 +272,7 @@ def _not_found() -> UploadNotFound:
     return UploadNotFound("The question has no such upload. Upload the file again.")
 
 
-def _description(upload: Uploaded) -> JsonValue:
+def _description(upload: UploadRecord) -> JsonValue:
     return {
         "upload": upload.upload_id,
         "name": upload.name,
@@ -303,12 +303,12 @@ MAX_TABLE_BYTES = 64 * 1024 * 1024
 _MAX_BYTES_TO_LIST_CHANGES = 4 * 1024 * 1024
 """For a larger table, the page of the outcome only counts the changes. Reading it takes ten times as much memory."""
 
-_reading = Slots(1)
+_table_slots = Slots(1)
 """Limits the tables in memory. A large one takes 300 MB."""
 
 
-async def kept_table(table: FrameTable, blobs: Blobs) -> StoredFile:
-    digest, size = await blobs.keep(await in_thread(table.to_bytes))
+async def store_table(table: FrameTable, blobs: Blobs) -> StoredFile:
+    digest, size = await blobs.put(await in_thread(table.to_bytes))
     return StoredFile(digest=digest, size=size, media_type="application/json", file_name="table.json")
 
 
@@ -316,7 +316,7 @@ async def changes_to_table(store: Store, stored: StoredFile, value: JsonValue) -
     """Lists the changes of an answer for people to read, or nothing if the table is large."""
     if stored.size > _MAX_BYTES_TO_LIST_CHANGES:
         return ()
-    async with _reading.taken():
+    async with _table_slots.acquire():
         table = await _read_table(store, stored)
         return await in_thread(_list_changes, table, value)
 
@@ -343,7 +343,7 @@ def _list_changes(table: FrameTable, value: JsonValue) -> tuple[Change, ...]:
     return (*edited, *added, *removed)
 
 
-async def checked_changes(store: Store, stored: StoredFile, value: JsonValue) -> JsonValue:
+async def validate_changes(store: Store, stored: StoredFile, value: JsonValue) -> JsonValue:
     """Checks an answer against the table that it changes."""
 
     def check(table: FrameTable) -> JsonValue | InvalidAnswer:
@@ -352,7 +352,7 @@ async def checked_changes(store: Store, stored: StoredFile, value: JsonValue) ->
         except InvalidValue as error:
             return invalid_answer(error.problems)  # If it were raised here, its traceback would keep the table.
 
-    async with _reading.taken():
+    async with _table_slots.acquire():
         checked = await in_thread(check, await _read_table(store, stored))
     if isinstance(checked, InvalidAnswer):
         raise InvalidAnswer(*checked.errors)
@@ -360,5 +360,5 @@ async def checked_changes(store: Store, stored: StoredFile, value: JsonValue) ->
 
 
 async def _read_table(store: Store, stored: StoredFile) -> FrameTable:
-    content = await Blobs(store).whole(stored.digest, MAX_TABLE_BYTES)
+    content = await Blobs(store).read(stored.digest, MAX_TABLE_BYTES)
     return await in_thread(FrameTable.from_bytes, content, f"attachments/{stored.digest}")

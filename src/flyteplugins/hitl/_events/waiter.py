@@ -17,7 +17,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, TypeVar
 
-from .._concurrency import BackgroundLoop, Slots, background, jitter, set_within
+from .._concurrency import BackgroundLoop, Slots, background, jitter, wait_for_event
 from .._settings import Settings
 from .._storage.records import Request, Response, origin_part
 from ..errors import FieldError, HitlError, StoreUnavailable
@@ -41,13 +41,13 @@ _PAUSE_AFTER_A_BUG = 5.0
 _UPKEEP_SECONDS = 15.0
 """Time between `upkeep` calls. The pod of an aborted run has 30 seconds left to close its questions."""
 
-_DOORBELLS_A_POLL = 32
+_DOORBELLS_PER_POLL = 32
 """A laptop may run hundreds of tasks in one process. Beyond this many, each doorbell is read less often."""
 
-_FEW = 4
+_MAX_DIRECT_READS = 4
 """If a task has at most this many questions, reading each outcome costs less than a listing."""
 
-_looking = Slots(64)
+_read_slots = Slots(64)
 """Limits the waits that use the store at the same time. A task may ask thousands of questions with one deadline."""
 
 _HOLD_SECONDS = 86_400.0
@@ -69,19 +69,19 @@ class Wait:
         self.origin_id = origin_part(request.request_id)
         self.interval = interval
         self.path = path or request.response_path
-        self.look_at = None if path else request.deadline
+        self.wake_at = None if path else request.deadline
         self.response: Response | None = None
         self.error: HitlError | None = None
         self._loop = asyncio.get_running_loop()
-        self._bell = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
-    async def rung(self, seconds: float | None = None) -> None:
+    async def sleep(self, seconds: float | None = None) -> None:
         """Sleeps until woken, or until the timeout."""
-        await (self._bell.wait() if seconds is None else set_within(self._bell, seconds))
-        self._bell.clear()
+        await (self._wakeup.wait() if seconds is None else wait_for_event(self._wakeup, seconds))
+        self._wakeup.clear()
 
-    def ring(self) -> None:
-        self._call_soon(self._bell.set)
+    def wake(self) -> None:
+        self._call_soon(self._wakeup.set)
 
     def hold(self) -> None:
         """Keeps the waiting coroutine alive while the interpreter exits.
@@ -89,7 +89,7 @@ class Wait:
         Flyte's loop just stops then. Python would destroy coroutines that nothing refers to, and Flyte's would print
         tracebacks after the one for Ctrl-C.
         """
-        self._call_soon(self._loop.call_later, _HOLD_SECONDS, self._bell.set)
+        self._call_soon(self._loop.call_later, _HOLD_SECONDS, self._wakeup.set)
 
     def _call_soon(self, call: Callable[..., object], *arguments: Any) -> None:
         # If the loop is closed, nobody is waiting.
@@ -117,8 +117,8 @@ class Waiter:
         self._background = runs_on
         self._lock = threading.Lock()
         self._polling_process = 0
-        self._heard: dict[str, bytes | None] = {}  # The last value of each task's doorbell.
-        self._last_regular_look = 0.0
+        self._doorbells: dict[str, bytes | None] = {}  # The last value of each task's doorbell.
+        self._last_full_poll = 0.0
         service.outcome_listeners.append(self._end)
         service.answer_listeners.append(self._ring)
 
@@ -138,7 +138,7 @@ class Waiter:
         self._start_polling()
         try:
             while True:
-                response = await self._retried(partial(self._look, wait), pause=wait.rung)
+                response = await self._retry(partial(self._read_outcome, wait), pause=wait.sleep)
                 if response is not None:
                     return response
                 if check is not None and validating is None:
@@ -147,7 +147,7 @@ class Waiter:
                     validating.add_done_callback(lambda task: task.cancelled() or task.exception())
                 elif validating is not None and validating.done():
                     validating.result()  # Raises the error of the author's function.
-                await wait.rung()
+                await wait.sleep()
         finally:
             if validating is not None:
                 validating.cancel()
@@ -159,10 +159,10 @@ class Waiter:
             wait.hold()
         self._waits.clear()
 
-    async def _look(self, wait: Wait) -> Response | None:
+    async def _read_outcome(self, wait: Wait) -> Response | None:
         if wait.response is not None:
             return wait.response
-        async with _looking.taken():
+        async with _read_slots.acquire():
             response = await self._service.settle(wait.request)
         if response is None and wait.error is not None:
             raise wait.error
@@ -178,17 +178,17 @@ class Waiter:
         news = Wait(wait.request, wait.interval, answers.path_of(0))
         self._waits.add(news)
         try:
-            latest = await self._retried(answers.latest_checked)
+            latest = await self._retry(answers.latest_checked)
             number = 0 if latest is None else latest.number
             while True:
                 news.path = answers.path_of(number)
-                pending = await self._retried(partial(answers.check, number))
+                pending = await self._retry(partial(answers.check, number))
                 if pending is None:
-                    await news.rung()
+                    await news.sleep()
                     continue
                 verdict = pending.verdict
                 if verdict is None:
-                    answer = await self._retried(partial(answers.answer, pending))
+                    answer = await self._retry(partial(answers.answer, pending))
                     try:
                         async with answers.validating(number):
                             errors = await check(answer)
@@ -199,29 +199,29 @@ class Waiter:
                             wait.request.question.name,
                         )
                         raise
-                    verdict = await self._retried(partial(answers.judge, number, errors))
-                wait.ring()
+                    verdict = await self._retry(partial(answers.record_verdict, number, errors))
+                wait.wake()
                 if verdict.accepted:
                     return  # `Service.settle` writes the outcome.
                 number += 1
         finally:
             self._waits.discard(news)
-            wait.ring()
+            wait.wake()
 
     def _end(self, response: Response) -> None:
         for wait in tuple(self._waits):
             if wait.request.request_id == response.request_id:
                 wait.response = response
-                wait.ring()
+                wait.wake()
 
     def _ring(self, request_id: str) -> None:
         for wait in tuple(self._waits):
             if wait.request.request_id == request_id:
-                wait.ring()
+                wait.wake()
 
     # Outages
 
-    async def _retried(
+    async def _retry(
         self, call: Callable[[], Awaitable[T]], pause: Callable[[float], Awaitable[object]] = asyncio.sleep
     ) -> T:
         """Makes a call, and repeats it until the store is available. Logs the start and the end of an outage once."""
@@ -258,14 +258,14 @@ class Waiter:
 
     async def _poll_while_needed(self) -> None:
         loop = asyncio.get_running_loop()
-        self._last_regular_look = loop.time()
+        self._last_full_poll = loop.time()
         upkeep = asyncio.create_task(self._call_upkeep())
         try:
             while self._is_needed():
                 began = loop.time()
                 self._ring_past_deadline()
                 try:
-                    await self._retried(self._poll)
+                    await self._retry(self._poll)
                 except Exception:
                     logger.exception("Looking for answers failed unexpectedly. Trying again.")
                     await asyncio.sleep(_PAUSE_AFTER_A_BUG)
@@ -286,7 +286,7 @@ class Waiter:
             except HitlError as error:
                 for wait in tuple(self._waits):
                     wait.error = error
-                    wait.ring()
+                    wait.wake()
             except Exception:
                 logger.exception("The app couldn't be checked. Trying again soon.")
 
@@ -295,49 +295,51 @@ class Waiter:
             if self._waits:
                 return True
             self._polling_process = 0
-            self._heard.clear()
+            self._doorbells.clear()
             return False
 
     async def _poll(self) -> None:
         """Reads the doorbells, and checks for answers if one has changed."""
         origins = {wait.origin_id for wait in tuple(self._waits)}
-        self._heard = {origin_id: value for origin_id, value in self._heard.items() if origin_id in origins}
+        self._doorbells = {origin_id: value for origin_id, value in self._doorbells.items() if origin_id in origins}
         now = asyncio.get_running_loop().time()
-        if now >= self._last_regular_look + self._interval():
+        if now >= self._last_full_poll + self._interval():
             # A writer may have died before it rang.
-            await asyncio.gather(*map(self._look_for_news, origins))
-            self._last_regular_look = now
+            await asyncio.gather(*map(self._wake_changed, origins))
+            self._last_full_poll = now
         # New ones first, then those that were read longest ago.
-        await asyncio.gather(*map(self._listen, [*(origins - self._heard.keys()), *self._heard][:_DOORBELLS_A_POLL]))
+        await asyncio.gather(
+            *map(self._poll_doorbell, [*(origins - self._doorbells.keys()), *self._doorbells][:_DOORBELLS_PER_POLL])
+        )
 
-    async def _listen(self, origin_id: str) -> None:
+    async def _poll_doorbell(self, origin_id: str) -> None:
         value = await self._service.store.backend.get(doorbell_path(origin_id))
-        if origin_id not in self._heard or value != self._heard[origin_id]:
-            await self._look_for_news(origin_id)
+        if origin_id not in self._doorbells or value != self._doorbells[origin_id]:
+            await self._wake_changed(origin_id)
         # Not earlier: if the store fails, the next poll must see this ring again.
-        self._heard.pop(origin_id, None)
-        self._heard[origin_id] = value
+        self._doorbells.pop(origin_id, None)
+        self._doorbells[origin_id] = value
 
-    async def _look_for_news(self, origin_id: str) -> None:
+    async def _wake_changed(self, origin_id: str) -> None:
         """Wakes the waits of one task that have something new to read."""
         waits = [wait for wait in tuple(self._waits) if wait.origin_id == origin_id]
-        if len(waits) > _FEW:
+        if len(waits) > _MAX_DIRECT_READS:
             folders = {wait.path.partition("/")[0] for wait in waits}
             found = {path for folder in folders async for path in self._service.store.paths(f"{folder}/{origin_id}")}
             waits = [wait for wait in waits if wait.path in found]
         for wait in waits:
-            wait.ring()
+            wait.wake()
 
     def _ring_past_deadline(self) -> None:
         now = self._service.clock.now()
         for wait in tuple(self._waits):
-            if wait.look_at is not None and wait.look_at <= now:
-                wait.ring()
+            if wait.wake_at is not None and wait.wake_at <= now:
+                wait.wake()
                 # An answer that is still being validated holds up the deadline.
-                wait.look_at = now + timedelta(seconds=wait.interval)
+                wait.wake_at = now + timedelta(seconds=wait.interval)
 
     def _seconds_to_deadline(self) -> float:
-        deadline = min((wait.look_at for wait in tuple(self._waits) if wait.look_at is not None), default=None)
+        deadline = min((wait.wake_at for wait in tuple(self._waits) if wait.wake_at is not None), default=None)
         return POLL_SECONDS if deadline is None else max((deadline - self._service.clock.now()).total_seconds(), 0.001)
 
     def _interval(self) -> float:

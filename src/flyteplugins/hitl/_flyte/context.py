@@ -24,7 +24,7 @@ from flyte._task import AsyncFunctionTaskTemplate
 from flyte.models import ActionID, TaskContext
 
 from .._events.history import RequestHistory
-from .._settings import ENDPOINT_PATTERN, OF_TASKS, Settings, kind_of_pod, variable_of
+from .._settings import ENDPOINT_PATTERN, TASK_VARIABLES, Settings, kind_of_pod, variable_of
 from .._storage.records import Origin, Request
 from .._storage.store import Store
 from ..errors import InvalidParameter
@@ -92,7 +92,7 @@ def is_in_pod() -> bool:
     return is_remote() or kind_of_pod() is not None
 
 
-def check_who_asks(settings: Settings) -> None:
+def require_task_context(settings: Settings) -> None:
     """Makes sure that a question in a pod comes from a task.
 
     Flyte identifies the task by a context variable. New threads and processes don't inherit it.
@@ -102,9 +102,9 @@ def check_who_asks(settings: Settings) -> None:
         return
     if pod == "task":
         raise InvalidParameter(
-            f"This is the pod of a task ({' and '.join(OF_TASKS)} are set), but this thread or process doesn't know "
-            "which one. Ask in the task itself. Or start the thread with `asyncio.to_thread(...)`, or run its function "
-            "with `contextvars.copy_context().run`, so that it inherits the task."
+            f"This is the pod of a task ({' and '.join(TASK_VARIABLES)} are set), but this thread or process doesn't "
+            "know which one. Ask in the task itself. Or start the thread with `asyncio.to_thread(...)`, or run its "
+            "function with `contextvars.copy_context().run`, so that it inherits the task."
         )
     missing = [variable_of(name) for name in ("store", "endpoint") if getattr(settings, name) is None]
     if missing:

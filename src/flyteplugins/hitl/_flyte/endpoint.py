@@ -35,10 +35,10 @@ _READY_SECONDS = 10.0
 _HEALTH = "/health"
 _MAX_HOST = 253
 _SIGN_IN = (301, 302, 303, 307, 308, 401, 403, 407)
-_NOT_YET = (408, 425, 429, 500, 502, 503, 504)
+_TEMPORARY_ERRORS = (408, 425, 429, 500, 502, 503, 504)
 
 
-class Answering(Enum):
+class ServerKind(Enum):
     """The kind of server at an address."""
 
     OURS = "an app"
@@ -48,7 +48,7 @@ class Answering(Enum):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Probed:
+class ProbeResult:
     """The result of probing an address.
 
     Attributes:
@@ -58,46 +58,48 @@ class Probed:
         store: The ID of the app's store, as `Links.store_id` returns it; `None` if it isn't known.
         store_problem: Why the app can't use its store; `None` if it can, or if it isn't known.
         version: The version of the app.
-        leads_to: The address of the app, if this address redirects there; otherwise empty.
+        redirects_to: The address of the app, if this address redirects there; otherwise empty.
     """
 
-    who: Answering
+    who: ServerKind
     detail: str = ""
     is_error: bool = False
     store: str | None = None
     store_problem: str | None = None
     version: str = ""
-    leads_to: str = ""
+    redirects_to: str = ""
 
 
-async def probe(address: str, seconds: float = PROBE_SECONDS) -> Probed:
+async def probe(address: str, seconds: float = PROBE_SECONDS) -> ProbeResult:
     """Finds out what is running at an address. An app gets ten more seconds to check its store."""
-    leads_to = ""
+    redirects_to = ""
     try:
         reply = await _fetch(f"{address}{_HEALTH}", seconds)
         if reply.next_request is not None:
-            leads_to = _onward(str(reply.next_request.url), address)
-        if leads_to:
-            reply = await _fetch(f"{leads_to}{_HEALTH}", seconds)
+            redirects_to = _redirect_target(str(reply.next_request.url), address)
+        if redirects_to:
+            reply = await _fetch(f"{redirects_to}{_HEALTH}", seconds)
     except (OSError, ValueError, httpx.HTTPError, httpx.InvalidURL) as error:
-        return Probed(who=Answering.NOBODY, detail=_reason(error))
+        return ProbeResult(who=ServerKind.NOBODY, detail=_reason(error))
     health = _json(reply)
     if reply.status_code != 200 or health.get("status") != "healthy" or not {"version", "instance"} <= set(health):
         return _other(reply)
-    return replace(await _with_store(leads_to or address), version=str(health["version"]), leads_to=leads_to)
+    return replace(
+        await _with_store(redirects_to or address), version=str(health["version"]), redirects_to=redirects_to
+    )
 
 
-async def _with_store(address: str) -> Probed:
+async def _with_store(address: str) -> ProbeResult:
     try:
         reply = await _fetch(f"{address}/ready", _READY_SECONDS)
     except (OSError, ValueError, httpx.HTTPError) as error:
-        return Probed(who=Answering.OURS, store_problem=f"It didn't say why ({_reason(error)}).")
+        return ProbeResult(who=ServerKind.OURS, store_problem=f"It didn't say why ({_reason(error)}).")
     content = _json(reply)
     if reply.status_code == 200 and isinstance(content.get("store"), str):
-        return Probed(who=Answering.OURS, store=content["store"])
+        return ProbeResult(who=ServerKind.OURS, store=content["store"])
     if reply.status_code >= 500 and isinstance(content.get("detail"), str):
-        return Probed(who=Answering.OURS, store_problem=content["detail"])
-    return Probed(who=Answering.OURS)
+        return ProbeResult(who=ServerKind.OURS, store_problem=content["detail"])
+    return ProbeResult(who=ServerKind.OURS)
 
 
 async def is_script_app(port: int, links: Links) -> bool:
@@ -118,39 +120,39 @@ async def is_script_app(port: int, links: Links) -> bool:
 async def _fetch(url: str, seconds: float) -> httpx.Response:
     # A proxy for the internet can't reach these hosts, and its error would look like the app's.
     host = urlsplit(url).hostname or ""
-    is_near = host in ("localhost", "127.0.0.1", "::1") or host.endswith((".localhost", ".cluster.local"))
+    is_local = host in ("localhost", "127.0.0.1", "::1") or host.endswith((".localhost", ".cluster.local"))
     headers = {"Accept": "application/json"}
     if host.endswith(".localhost"):
         # Browsers know that these names mean this machine. Python on Linux often does not.
         url, headers["Host"] = url.replace(host, "127.0.0.1", 1), urlsplit(url).netloc
     # The certificates that this machine trusts, such as a company's own.
     context = ssl.create_default_context()
-    async with httpx.AsyncClient(verify=context, trust_env=not is_near, timeout=seconds) as client:
+    async with httpx.AsyncClient(verify=context, trust_env=not is_local, timeout=seconds) as client:
         try:
             return await asyncio.wait_for(client.get(url, headers=headers), seconds)
         except (asyncio.TimeoutError, httpx.TimeoutException):
             raise TimeoutError(f"timed out: no complete answer within {seconds:g} seconds") from None
 
 
-def _onward(location: str, address: str) -> str:
+def _redirect_target(location: str, address: str) -> str:
     """The target of a redirect that keeps the path, such as from http to https. Otherwise empty."""
     onward = location.removesuffix(_HEALTH)
     is_same_path = urlsplit(location).path == urlsplit(address + _HEALTH).path and not urlsplit(location).query
     return onward if is_same_path and onward != address else ""
 
 
-def _other(reply: httpx.Response) -> Probed:
+def _other(reply: httpx.Response) -> ProbeResult:
     status = reply.status_code
     detail = f"status {status}"
     if reply.next_request is not None:
         # Only the host: the rest may hold secrets.
         detail += f", which redirects to {clean_line(reply.next_request.url.host)[:_MAX_HOST]}"
     if status in _SIGN_IN:
-        return Probed(who=Answering.SIGN_IN, detail=detail)
-    if status in _NOT_YET:
-        return Probed(who=Answering.NOBODY, detail=detail, is_error=True)
+        return ProbeResult(who=ServerKind.SIGN_IN, detail=detail)
+    if status in _TEMPORARY_ERRORS:
+        return ProbeResult(who=ServerKind.NOBODY, detail=detail, is_error=True)
     detail = f"{detail}, not from an app of this package"
-    return Probed(who=Answering.OTHER, detail=detail, is_error=status >= 400)
+    return ProbeResult(who=ServerKind.OTHER, detail=detail, is_error=status >= 400)
 
 
 def _json(reply: httpx.Response) -> dict[str, Any]:
@@ -180,46 +182,46 @@ class EndpointCheck:
         Args:
             was_found: Whether an app answered there before. Then it may be down for now.
         """
-        probed = await probe(endpoint)
-        is_away = probed.who is Answering.NOBODY or probed.is_error or probed.store_problem is not None
-        if was_found and is_away:
+        result = await probe(endpoint)
+        is_down = result.who is ServerKind.NOBODY or result.is_error or result.store_problem is not None
+        if was_found and is_down:
             logger.warning(
                 "The app at %s=%s can't show a form right now (%s). The workflow asks anyway. If this continues, "
                 "start the app, or correct the address.",
-                *(_ENDPOINT, endpoint, (probed.store_problem or probed.detail).rstrip(".")),
+                *(_ENDPOINT, endpoint, (result.store_problem or result.detail).rstrip(".")),
             )
-        elif probed.who is Answering.OURS:
-            if probed.leads_to:
+        elif result.who is ServerKind.OURS:
+            if result.redirects_to:
                 logger.warning(
                     "%s=%s redirects to %s. Use that address instead, because programs that send answers don't follow "
                     "redirects.",
-                    *(_ENDPOINT, endpoint, probed.leads_to),
+                    *(_ENDPOINT, endpoint, result.redirects_to),
                 )
-            await self.check_store(probed, f"The app at {_ENDPOINT}={endpoint}")
-        elif probed.who is Answering.SIGN_IN:
+            await self.check_store(result, f"The app at {_ENDPOINT}={endpoint}")
+        elif result.who is ServerKind.SIGN_IN:
             logger.warning(
                 "There seems to be a sign-in page at %s=%s (%s), so the workflow can't check which store the app uses. "
                 "If people have to sign in there, set %s=false. If not, correct the address.",
-                *(_ENDPOINT, endpoint, probed.detail, variable_of("check_endpoint")),
+                *(_ENDPOINT, endpoint, result.detail, variable_of("check_endpoint")),
             )
         else:
             raise AppUnavailable(
-                f"No app answers at {_ENDPOINT}={endpoint} ({probed.detail}). Set it to an address where the "
+                f"No app answers at {_ENDPOINT}={endpoint} ({result.detail}). Set it to an address where the "
                 "workflow can reach the app, such as https://hitl.example.org. Or remove the setting, and the workflow "
                 f"starts an app. If only people can reach the address, set {variable_of('check_endpoint')}=false.",
-                retry_for_seconds=math.inf if probed.who is Answering.NOBODY else 0.0,
+                retry_for_seconds=math.inf if result.who is ServerKind.NOBODY else 0.0,
             )
 
-    async def check_store(self, probed: Probed, app: str) -> None:
+    async def check_store(self, result: ProbeResult, app: str) -> None:
         """Makes sure that an app can use its store, and that it's the same as ours."""
         store = without_secrets(self._store)
-        if probed.store_problem is not None:
+        if result.store_problem is not None:
             raise AppUnavailable(
-                f"{app} runs, but can't use its store: {probed.store_problem} The workflow's store is {store} "
+                f"{app} runs, but can't use its store: {result.store_problem} The workflow's store is {store} "
                 f"({_STORE}). Look for the reason in the app's log, and give its pods read and write access.",
                 retry_for_seconds=Settings.from_environment().retry_seconds,
             )
-        if probed.store is not None and probed.store != await self._store_id():
+        if result.store is not None and result.store != await self._store_id():
             raise AppUnavailable(
                 f"{app} uses a different store than this workflow ({store}), so it can't show its questions. Set "
                 f"{_STORE} to the same value for both."

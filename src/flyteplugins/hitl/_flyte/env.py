@@ -80,13 +80,13 @@ def image(wheel: str | os.PathLike[str] | None = None, *, python_version: tuple[
             f"`(3, 13)`."
         )
     base = flyte.Image.from_debian_base(python_version=python_version or _PYTHON, name=IMAGE_NAME)
-    file = _install_source() if wheel is None else _checked_wheel(wheel)
+    file = _install_source() if wheel is None else _validate_wheel(wheel)
     if file is None or (wheel is None and not (file.suffix == ".whl" and file.is_file())):
         return base.clone(addl_layer=_PublishedPackage(packages=(f"{_DISTRIBUTION}=={__version__}",)))
     return base.with_source_file(file, _FOLDER).with_commands([f"uv pip install {_FOLDER}{file.name}"])
 
 
-def _checked_wheel(wheel: str | os.PathLike[str]) -> Path:
+def _validate_wheel(wheel: str | os.PathLike[str]) -> Path:
     file = Path(wheel).expanduser().absolute()
     # The module that creates the image is also imported in its pods, which don't have the file at this path.
     is_in_pod = kind_of_pod() == "task" or Path(_FOLDER, file.name).is_file()

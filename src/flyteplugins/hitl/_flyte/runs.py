@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeAlias
 
-from .._concurrency import Once, background, gather_some
+from .._concurrency import Once, background, gather_limited
 from .._events.process_lock import has_process_ended
 from .._events.service import Service
 from .._storage.records import Origin, Request
@@ -71,7 +71,7 @@ class EndedRuns:
         async def close(run: Run) -> list[str]:
             return [await self._close(each) for each in by_run[run]] if await _has_ended(run) else []
 
-        return {each for closed in await gather_some(map(close, by_run)) for each in closed}
+        return {each for closed in await gather_limited(map(close, by_run)) for each in closed}
 
     async def _close(self, request: Request) -> str:
         with suppress(HitlError):  # This process may have read-only access to the store.

@@ -34,7 +34,7 @@ from .._storage.objects import folder_at, without_secrets
 from .._storage.records import Origin
 from .._version import __version__
 from ..errors import AppUnavailable, HitlError, InvalidParameter
-from .endpoint import Answering, EndpointCheck, probe
+from .endpoint import EndpointCheck, ServerKind, probe
 from .env import APP_NAME, VERSION_VARIABLE, app_environment, app_variables
 
 logger = logging.getLogger("flyteplugins.hitl")
@@ -73,7 +73,7 @@ _OLD_REPORT_SECONDS = 45.0
 _PROBLEM_SECONDS = 120.0
 """How long an app may fail before we give up. A registry may be down, or an operator may be working on the app."""
 
-_LOOK = (
+_CHECK_LOG = (
     "Look at its log in Flyte's UI. An image without this package can't start it: build one with `hitl.image()`, or "
     f"set {variable_of('image')}."
 )
@@ -115,9 +115,9 @@ class FlyteApp:
         # If a new version fails while the old one still runs, the last condition only says that the routes are ready.
         failures = [each for each in conditions if each.deployment_status == _FAILED and each.message]
         if not failures or self.status == Status.DEPLOYMENT_STATUS_ACTIVE:
-            return _in_words(conditions[-1])
-        failure = _in_words(failures[-1])
-        return failure if self.status == _FAILED else f"{_in_words(conditions[-1])}; and {failure}"
+            return _format_condition(conditions[-1])
+        failure = _format_condition(failures[-1])
+        return failure if self.status == _FAILED else f"{_format_condition(conditions[-1])}; and {failure}"
 
     @property
     def variables(self) -> Mapping[str, str]:
@@ -177,7 +177,7 @@ def _numbers(version: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", version)[:3]]
 
 
-def _in_words(condition: Any) -> str:
+def _format_condition(condition: Any) -> str:
     name = Status.DeploymentStatus.Name(condition.deployment_status).removeprefix("DEPLOYMENT_STATUS_")
     message = " ".join(condition.message.split())[:500]
     return f"{name}: {message}" if message else name
@@ -241,7 +241,7 @@ async def definition_of(environment: flyte.app.AppEnvironment, origin: Origin) -
     return definition
 
 
-def _restarted(found: FlyteApp) -> Definition:
+def _restart_definition(found: FlyteApp) -> Definition:
     """The definition that starts an app again as it was."""
     new = Definition()
     new.CopyFrom(found.definition)
@@ -252,13 +252,13 @@ def _restarted(found: FlyteApp) -> Definition:
     return new
 
 
-def _replaced(found: FlyteApp, definition: Definition) -> Definition:
+def _replacement_definition(found: FlyteApp, definition: Definition) -> Definition:
     """The definition that starts an app again with new settings.
 
     Permissions stay as another task set them, unless the new settings change them. Otherwise the app could start to
     accept answers from anyone, or lose access to its bucket.
     """
-    new = _restarted(found)
+    new = _restart_definition(found)
     desired_state, before = new.spec.desired_state, found.definition.spec
     new.spec.CopyFrom(definition.spec)
     new.spec.desired_state = desired_state
@@ -292,7 +292,7 @@ class ServedApp:
 
     async def address(self) -> str:
         """Finds the app, or starts it, and returns its address immediately."""
-        app = await self._running()
+        app = await self._find_or_start()
         if app is not None and app.status in _ACTIVE:
             await self._warn_about_differences(app)
         address = self._settings.public_address or self._address
@@ -304,7 +304,7 @@ class ServedApp:
             )
         return address
 
-    async def look_after(self) -> None:
+    async def ensure_running(self) -> None:
         """Restarts the app if it was stopped or deleted, or failed. Call this regularly.
 
         Raises:
@@ -312,19 +312,19 @@ class ServedApp:
         """
         now = time.monotonic()
         try:
-            app = await self._running()
+            app = await self._find_or_start()
             if app is not None and app.status in _ACTIVE and not self._is_checked:
-                await self._ask(app)
+                await self._probe(app)
                 self._is_checked = True
         except HitlError as error:
-            self._has_problem(error, now)
+            self._record_problem(error, now)
             return
         self._problem = None
         if app is not None and app.status == _FAILED and now - self._started_at >= _PROBLEM_SECONDS:
             self._started_at = -math.inf  # The next wait starts it again.
-            raise self._failed(app)
+            raise self._start_error(app)
 
-    def _has_problem(self, error: HitlError, now: float) -> None:
+    def _record_problem(self, error: HitlError, now: float) -> None:
         logger.info("The app has a problem: %s", error)
         if self._problem is None or self._problem.retry_for_seconds != error.retry_for_seconds:
             self._problem_since = now
@@ -333,7 +333,7 @@ class ServedApp:
             self._problem = None
             raise AppUnavailable(error.detail)
 
-    async def _running(self) -> FlyteApp | None:
+    async def _find_or_start(self) -> FlyteApp | None:
         """Finds the app, and starts it if it isn't running."""
         try:
             app = await self._find()
@@ -342,7 +342,7 @@ class ServedApp:
             elif app.status in _ACTIVE:
                 self._started_at = -math.inf
         except ConnectError as error:
-            raise self._refused(error) from None  # The client's list of attempts would hide the reason.
+            raise self._serve_error(error) from None  # The client's list of attempts would hide the reason.
         if app is not None:
             self._address = app.public_address or self._address
         return app
@@ -364,7 +364,7 @@ class ServedApp:
         if is_old_report or has_failed_again:
             return app
         # With a task's settings, an operator's app could accept answers from anyone.
-        definition = _restarted(app) if app is not None and app.is_deployed else await self._definition(app)
+        definition = _restart_definition(app) if app is not None and app.is_deployed else await self._definition(app)
         if self._address:
             logger.warning("The app %s no longer runs. Starting it again.", definition.metadata.id.name)
         try:
@@ -386,18 +386,18 @@ class ServedApp:
         variables = app_variables(self._store, self._settings)
         environment = app_environment(app_name(self._store), self._image, variables, self._settings)
         definition = await definition_of(environment, self._origin)
-        return definition if app is None else _replaced(app, definition)
+        return definition if app is None else _replacement_definition(app, definition)
 
-    async def _ask(self, app: FlyteApp) -> None:
+    async def _probe(self, app: FlyteApp) -> None:
         """Asks the app itself whether it can show forms. If the task can't reach it, people still may."""
         probes = await asyncio.gather(*(probe(address) for address in app.addresses))
-        ours = next((each for each in probes if each.who is Answering.OURS), None)
+        ours = next((each for each in probes if each.who is ServerKind.OURS), None)
         if ours is not None:
             await self._check.check_store(ours, f"The app {app.name}")
-        elif probes and all(each.who is Answering.NOBODY for each in probes) and any(each.is_error for each in probes):
+        elif probes and all(each.who is ServerKind.NOBODY for each in probes) and any(each.is_error for each in probes):
             detail = next(each.detail for each in probes if each.is_error)
             raise AppUnavailable(
-                f"Flyte says that the app {app.name} is active, but it only returns errors ({detail}). {_LOOK} If "
+                f"Flyte says that the app {app.name} is active, but it only returns errors ({detail}). {_CHECK_LOG} If "
                 f"people can reach it, set {_ENDPOINT} to its address and {variable_of('check_endpoint')}=false.",
                 retry_for_seconds=self._settings.retry_seconds,
             )
@@ -419,8 +419,8 @@ class ServedApp:
                 *(app.name, "; ".join(differences), "deploy it again" if app.is_deployed else fix),
             )
 
-    def _failed(self, app: FlyteApp) -> AppUnavailable:
-        fix = _LOOK
+    def _start_error(self, app: FlyteApp) -> AppUnavailable:
+        fix = _CHECK_LOG
         if app.is_deployed:
             fix = (
                 "An operator deployed it, so tasks don't change it. Deploy it again, or delete it, and tasks start "
@@ -428,7 +428,7 @@ class ServedApp:
             )
         return AppUnavailable(f"The app {app.name} does not start. Flyte says: {app.state}. {fix}")
 
-    def _refused(self, error: ConnectError) -> AppUnavailable:
+    def _serve_error(self, error: ConnectError) -> AppUnavailable:
         reason = " ".join(str(error).split())[:500].rstrip(".") or type(error).__name__
         return AppUnavailable(
             f"Flyte can't serve the app {app_name(self._store)}: {reason}. If tasks aren't allowed to do that, deploy "

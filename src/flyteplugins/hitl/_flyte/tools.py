@@ -33,12 +33,12 @@ class GuardedTaskResolver(ToolTaskResolver):
         return _tasks.get((module, name), named)
 
 
-def guarded_flyte_tool(tool: Any, guard: Callable[[Any, Any], Any]) -> Any:
+def guard_flyte_tool(tool: Any, guard: Callable[[Any, Any], Any]) -> Any:
     """Guards a task or tool. `guard` takes the function that describes it, and the one that runs it."""
     # A tool with the author's own `execute` may do more than call its target.
     if isinstance(tool, agents.AgentTool) and tool.execute.__module__ == agents.tool.__module__:
         target = tool.target
-        guarded = guard(target, target) if inspect.isroutine(target) else guarded_flyte_tool(target, guard)
+        guarded = guard(target, target) if inspect.isroutine(target) else guard_flyte_tool(target, guard)
         return replace(tool, target=guarded, execute=agents.tool(guarded).execute)
     if not isinstance(tool, AsyncFunctionTaskTemplate):
         raise InvalidParameter(

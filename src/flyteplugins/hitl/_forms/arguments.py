@@ -19,12 +19,12 @@ from typing_extensions import TypedDict
 
 from .._settings import Settings
 from .._text import type_of
-from .._types import KIND, LABELS, as_shown
+from .._types import KIND, LABELS, to_pydantic_type
 from ..errors import InvalidParameter
 from .choices import ToolCallType
 from .form import check_sendable
 from .scalars import HIDDEN
-from .spec import PydanticSpec, as_python, inferred_type, spec_for
+from .spec import PydanticSpec, as_python, infer_type, spec_for
 
 _INJECTED = {
     "agents": {"RunContextWrapper"},
@@ -43,12 +43,12 @@ class Parameters:
     def __init__(self, function: Callable[..., Any]) -> None:
         self.signature = inspect.signature(function)
         self._parameters = self.signature.parameters
-        self._returns = _resolved(self.signature.return_annotation, function)
+        self._returns = _resolve_hint(self.signature.return_annotation, function)
         self._hints: dict[str, Any] = {}
         """Without `*args` and `**kwargs`. An edit of those could replace other arguments."""
         for name, each in self._parameters.items():
             if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
-                hint = _resolved(each.annotation, function)
+                hint = _resolve_hint(each.annotation, function)
                 if each.default is None and hint is not Any:
                     hint = Union[hint, None]  # noqa: UP007  # Not every hint supports `|`.
                 self._hints[name] = Annotated[hint, each.default] if isinstance(each.default, FieldInfo) else hint
@@ -66,7 +66,7 @@ class Parameters:
             if is_self or is_injected or name in hide or (name not in self._hints and not value):
                 continue
             try:
-                plain(value)
+                to_stable_json(value)
             except (ValueError, RecursionError):
                 raise InvalidParameter(
                     f"The argument `{name}` is {type_of(value)}, which can't be shown. If your own code passes it, add "
@@ -78,12 +78,12 @@ class Parameters:
                     visible[name] = copy.deepcopy(value)
         return visible
 
-    def typed(self, name: str, value: Any) -> Any:
+    def coerce(self, name: str, value: Any) -> Any:
         """Converts an argument to its type. Some frameworks pass the model's JSON as it is."""
         if value is self._parameters[name].default:
             return value
         try:
-            adapter: TypeAdapter[Any] = TypeAdapter(as_shown(self._hints.get(name, Any)))
+            adapter: TypeAdapter[Any] = TypeAdapter(to_pydantic_type(self._hints.get(name, Any)))
             with contextlib.suppress(ValidationError):
                 if type(adapter.validate_python(value, strict=True)) is type(value):
                     return value
@@ -101,7 +101,7 @@ class Parameters:
         spec = _spec(fields, arguments, remember)
         for name in filter(self._hints.__contains__, arguments):
             with contextlib.suppress(Exception):  # The author's types may raise anything.
-                hint = inferred_type(arguments[name]) if self._hints[name] is Any else self._hints[name]
+                hint = infer_type(arguments[name]) if self._hints[name] is Any else self._hints[name]
                 spec = _spec({**fields, name: hint}, arguments, remember)
                 fields[name] = hint
         return spec
@@ -109,20 +109,20 @@ class Parameters:
     def dump_result(self, result: Any) -> str | None:
         """Returns a result as JSON, or `None` if it wouldn't come back as the same value."""
         with contextlib.suppress(Exception):  # The author's types may raise anything.
-            plain(result)  # Rejects iterators, which pydantic would use up.
-            content = TypeAdapter(as_shown(self._returns)).dump_json(result, by_alias=True, warnings=False)
+            to_stable_json(result)  # Rejects iterators, which pydantic would use up.
+            content = TypeAdapter(to_pydantic_type(self._returns)).dump_json(result, by_alias=True, warnings=False)
             if len(content) <= _MAX_RESULT_BYTES and self.load_result(content.decode()) == result:
                 return content.decode()
         return None
 
     def load_result(self, text: str) -> Any:
-        return TypeAdapter(as_shown(self._returns)).validate_json(text)
+        return TypeAdapter(to_pydantic_type(self._returns)).validate_json(text)
 
 
 def _spec(fields: Mapping[str, Any], arguments: Mapping[str, Any], remember: Sequence[str]) -> PydanticSpec[Any]:
     settings = Settings.from_environment()
     typed_dict: Any = TypedDict
-    shown = typed_dict("Arguments", {name: as_shown(hint) for name, hint in fields.items()})
+    shown = typed_dict("Arguments", {name: to_pydantic_type(hint) for name, hint in fields.items()})
     members = {"arguments": shown, "approved": bool, "reason": str, **({"remember": bool} if remember else {})}
     blank = spec_for(typed_dict("ToolCall", members, total=False), max_characters=settings.max_characters)
     proposed = {"arguments": {name: arguments[name] for name in fields}}
@@ -140,24 +140,24 @@ def _spec(fields: Mapping[str, Any], arguments: Mapping[str, Any], remember: Seq
     return spec
 
 
-def plain(value: Any, *, secrets: bool = False) -> Any:
+def to_stable_json(value: Any, *, secrets: bool = False) -> Any:
     """Converts a value to JSON that is the same in every process, or raises `ValueError`.
 
     Unlike pydantic, it sorts sets, and ignores serializers, which may leave fields out.
     """
     value = as_python(value)
-    for registered in get_args(as_shown(type(value)))[1:]:
+    for registered in get_args(to_pydantic_type(type(value)))[1:]:
         value = registered.to_answer(value)
     if hasattr(value, "get_secret_value"):
-        return plain(value.get_secret_value(), secrets=True) if secrets else HIDDEN
+        return to_stable_json(value.get_secret_value(), secrets=True) if secrets else HIDDEN
     if isinstance(value, BaseModel):
         value = dict(BaseModel.__iter__(value))
     elif dataclasses.is_dataclass(type(value)):
         value = {each.name: getattr(value, each.name) for each in dataclasses.fields(value)}
     if isinstance(value, Mapping):
-        return {str(key): plain(part, secrets=secrets) for key, part in value.items()}
+        return {str(key): to_stable_json(part, secrets=secrets) for key, part in value.items()}
     if isinstance(value, (list, tuple, set, frozenset)):
-        parts = [plain(part, secrets=secrets) for part in value]
+        parts = [to_stable_json(part, secrets=secrets) for part in value]
         return parts if isinstance(value, Sequence) else sorted(parts, key=json.dumps)
     if isinstance(value, Iterator):
         raise ValueError("an iterator can only be read once")
@@ -173,7 +173,7 @@ def strings_in(value: Any) -> Iterator[str]:
             yield from strings_in(part)
 
 
-def _resolved(annotation: Any, function: Callable[..., Any]) -> Any:
+def _resolve_hint(annotation: Any, function: Callable[..., Any]) -> Any:
     """Evaluates a single type hint, because others may use names that only type checkers import."""
     holder = SimpleNamespace(__annotations__={"hint": Any if annotation is inspect.Parameter.empty else annotation})
     try:

@@ -22,12 +22,12 @@ from .field_type import (
     FormattedValue,
     FormField,
     FormRow,
-    Leaves,
     TextType,
+    Transforms,
     outline_of,
 )
 from .scalars import StrType
-from .schema import Node, check_count, limited_time
+from .schema import Node, check_count, validation_budget
 from .values import (
     FormEntries,
     InvalidValue,
@@ -35,8 +35,8 @@ from .values import (
     ValidationProblem,
     ValidationProblems,
     describe,
+    describe_kind,
     join_words,
-    kind_in_words,
     label_from_name,
     nested_name,
     read_json,
@@ -90,7 +90,7 @@ class ChoiceType(FieldType):
     def labels(self) -> Sequence[str]:
         return [option.label for option in self.options]
 
-    def chosen(self, text: str) -> JsonValue:
+    def parse_choice(self, text: str) -> JsonValue:
         """Finds the option with this key, or else with this label."""
         found = [option for option in self.options if option.key == text] or [
             option for option in self.options if option.label == text
@@ -106,14 +106,14 @@ class ChoiceType(FieldType):
         text = entries.one(name)
         if not text:
             raise InvalidValue(f"Choose one: {join_words(self.labels)}.")
-        return self.chosen(text)
+        return self.parse_choice(text)
 
     def parse_json(self, value: object) -> JsonValue:
         option = self.option_for(value)
         if option is not None:
             return option.value
         if isinstance(value, str):
-            return self.chosen(value)
+            return self.parse_choice(value)
         raise InvalidValue(self._not_one_of(describe(value)))
 
     def is_blank(self, value: JsonValue) -> bool:
@@ -128,13 +128,13 @@ class ChoiceType(FieldType):
         kind = "select"
         if len(self.options) <= MAX_BUTTONS:
             kind = "buttons" if context.is_root and context.is_required else "radios"
-        return self.plain(context, kind=kind, text=key, choices=self.choices([key]))
+        return self.build_field(context, kind=kind, text=key, choices=self.choices([key]))
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         option = self.option_for(value)
         return FormattedValue(text=option.label if option else "")
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         return self.options[0].value
 
     def outline(self) -> str:
@@ -193,12 +193,12 @@ class BoolType(ChoiceType):
     def matches(cls, node: Node) -> bool:
         return bool(node.get("type") == "boolean")
 
-    def chosen(self, text: str) -> bool:
+    def parse_choice(self, text: str) -> bool:
         return parse_decision(text, self.labels)
 
     def parse_json(self, value: object) -> bool:
         if isinstance(value, str):
-            return self.chosen(value)
+            return self.parse_choice(value)
         if isinstance(value, int) and value in (0, 1):  # Including `True` and `False`.
             return bool(value)
         raise InvalidValue(f"{describe(value)} is neither true nor false. Send true or false.")
@@ -227,12 +227,12 @@ class ApprovalType(ObjectType):
         return cast(BoolType, self.members[_APPROVED]).labels
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
-        return self._checked(super().parse_form(entries, name))
+        return self._validate_reason(super().parse_form(entries, name))
 
     def parse_json(self, value: object) -> JsonValue:
         # Also accept a bare decision, so that a call written for a `bool` works here.
         is_bare = not isinstance(value, Mapping) and not str(value).lstrip().startswith("{")
-        return self._checked(super().parse_json({_APPROVED: value} if is_bare else value))
+        return self._validate_reason(super().parse_json({_APPROVED: value} if is_bare else value))
 
     def field(self, context: FieldContext) -> FormField:
         field = super().field(context)
@@ -242,12 +242,12 @@ class ApprovalType(ObjectType):
         kind = "approval" if context.is_root else "object"
         return replace(field, kind=kind, members=members, choices=decision.choices)
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         if members_of(value).get(_REASON):
-            return super().words(value)
-        return self.members[_APPROVED].words(members_of(value).get(_APPROVED))
+            return super().format(value)
+        return self.members[_APPROVED].format(members_of(value).get(_APPROVED))
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         return {_APPROVED: True, _REASON: "your reason" if self.node.get(REASON_TO) in ("approve", "both") else ""}
 
     @property
@@ -256,7 +256,7 @@ class ApprovalType(ObjectType):
         required = {"reject": f", required to {reject.lower()}", "approve": f", required to {approve.lower()}"}
         return "Reason" + {**required, "both": ", required"}.get(str(self.node.get(REASON_TO)), "")
 
-    def _checked(self, value: JsonValue) -> JsonValue:
+    def _validate_reason(self, value: JsonValue) -> JsonValue:
         content = members_of(value)
         reason = str(content.get(_REASON) or "").strip()
         action, label = ("approve", self.labels[0]) if content.get(_APPROVED) else ("reject", self.labels[1])
@@ -274,8 +274,8 @@ class ToolCallType(ApprovalType):
     def _proposed(self) -> dict[str, Any]:
         return members_of(self.members[_ARGUMENTS].node["default"])
 
-    def proposed_in_words(self) -> FormattedValue:
-        return self.members[_ARGUMENTS].words(self._proposed)
+    def format_proposed(self) -> FormattedValue:
+        return self.members[_ARGUMENTS].format(self._proposed)
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         sent = {member: entries.one(nested_name(name, member)) for member in self.members if member != _ARGUMENTS}
@@ -302,19 +302,19 @@ class ToolCallType(ApprovalType):
         arguments, decision, reason, *remember = field.members
         reason = replace(reason, label="Reason for declining", hint="The agent reads it.", is_required=False)
         button = "Run with changes"
-        with contextlib.suppress(InvalidValue), limited_time():
+        with contextlib.suppress(InvalidValue), validation_budget():
             if self.members[_ARGUMENTS].parse_form(context.entries, arguments.name) == self._proposed:
                 button = "Run"
         members = (arguments, decision, reason, *remember)
         return replace(field, kind=self.name, members=members, choices=decision.choices, text=button)
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         content = members_of(value)
         names = (_REASON, _REMEMBER, _ARGUMENTS) if content.get(_APPROVED) else (_REASON, _ARGUMENTS)
         details = {name: content[name] for name in names if content.get(name)}
         if _APPROVED not in content:
-            return self.proposed_in_words()
-        return ObjectType.words(self, {_APPROVED: content[_APPROVED], **details}) if details else super().words(value)
+            return self.format_proposed()
+        return ObjectType.format(self, {_APPROVED: content[_APPROVED], **details}) if details else super().format(value)
 
 
 class ChoicesType(OneFieldType):
@@ -335,19 +335,21 @@ class ChoicesType(OneFieldType):
         return super().parse_json(content)
 
     def field(self, context: FieldContext) -> FormField:
-        fewest, most = self.node.least_count, self.node.greatest_count
+        fewest, most = self.node.min_count, self.node.max_count
         hints = [f"At least {fewest}."] if fewest else []
         if most is not None:
             hints.append(f"At most {most}.")
-        return self.plain(context, choices=self.item.choices(context.entries.all(context.name)), hint=" ".join(hints))
+        return self.build_field(
+            context, choices=self.item.choices(context.entries.all(context.name)), hint=" ".join(hints)
+        )
 
-    def words(self, value: JsonValue) -> FormattedValue:
-        return FormattedValue(text=", ".join(self.item.words(each).text for each in items_of(value)) or "none of them")
+    def format(self, value: JsonValue) -> FormattedValue:
+        return FormattedValue(text=", ".join(self.item.format(each).text for each in items_of(value)) or "none of them")
 
-    def own_example(self) -> JsonValue:
-        return [option.value for option in self.item.options[: max(self.node.least_count, 1)]]
+    def default_example(self) -> JsonValue:
+        return [option.value for option in self.item.options[: max(self.node.min_count, 1)]]
 
-    def checked(self, values: list[JsonValue]) -> JsonValue:
+    def validate(self, values: list[JsonValue]) -> JsonValue:
         # In the order of the options, so that equal choices are equal values.
         chosen = list(map(self.item.option_for, values))
         ordered = [option.value for option in self.item.options if option in chosen]
@@ -442,17 +444,17 @@ class OptionalType(FieldType):
         choices = (nothing, *field.choices) if field.kind == "select" else (*field.choices, nothing)
         return replace(field, choices=choices)
 
-    def words(self, value: JsonValue) -> FormattedValue:
-        return FormattedValue(text="None") if value is None else self.inner.words(value)
+    def format(self, value: JsonValue) -> FormattedValue:
+        return FormattedValue(text="None") if value is None else self.inner.format(value)
 
-    def own_example(self) -> JsonValue:
-        return None if self.inner.node.is_again else self.inner.example()  # A recursive type would go on forever.
+    def default_example(self) -> JsonValue:
+        return None if self.inner.node.is_recursive else self.inner.example()  # A recursive type would go on forever.
 
     def outline(self) -> str:
         return f"{outline_of(self.inner)} | null"
 
-    def mapped(self, value: JsonValue, changes: Leaves) -> JsonValue:
-        return None if value is None else self.inner.mapped(value, changes)
+    def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
+        return None if value is None else self.inner.transform(value, changes)
 
 
 class UnionType(FieldType):
@@ -495,7 +497,7 @@ class UnionType(FieldType):
             return self._first_match(value)
         content = as_json(value)
         if not isinstance(content, dict):
-            raise InvalidValue(f"{kind_in_words(content)} is not an object. Send one.")
+            raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
         tag = content.get(self.tag_name)
         if str(tag) not in self.variants:
             given = f"Its `{self.tag_name}` is {describe(tag)}."
@@ -517,35 +519,35 @@ class UnionType(FieldType):
             blank = tuple(child.blank(inner.name))
             members: tuple[FormField, ...] = ()
             # A recursive type would go on forever, so its fields only appear once it is chosen.
-            if is_chosen or not child.node.is_again:
+            if is_chosen or not child.node.is_recursive:
                 # All variants share one path, and its errors belong to the chosen one.
                 filled = inner if is_chosen else replace(inner, entries=FormEntries(blank), errors={})
                 members = (child.field(filled),)
-            added = blank if child.node.is_again else ()
+            added = blank if child.node.is_recursive else ()
             rows.append(FormRow(row=key, number=number + 1, members=members, added=added))
             choices.append(Choice(key=key, label=label, is_chosen=is_chosen))
         context = replace(context, errors={}) if chosen in self.variants else context
-        return self.plain(context, rows=tuple(rows), choices=tuple(choices))
+        return self.build_field(context, rows=tuple(rows), choices=tuple(choices))
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         key = self._key_of(value)
         if key is None:
             return FormattedValue(text=json.dumps(value))
-        words = self.variants[key].words(value)
+        words = self.variants[key].format(value)
         if not words.parts:
             return words
         return replace(words, parts=(FormattedValue(label="Type", text=self._label(key)), *words.parts))
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         variants = list(self.variants.values())
-        return next((each for each in variants if not each.node.is_again), variants[0]).example()
+        return next((each for each in variants if not each.node.is_recursive), variants[0]).example()
 
     def outline(self) -> str:
         return " | ".join(map(outline_of, self.variants.values()))
 
-    def mapped(self, value: JsonValue, changes: Leaves) -> JsonValue:
+    def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
         key = self._key_of(value)
-        return value if key is None else self.variants[key].mapped(value, changes)
+        return value if key is None else self.variants[key].transform(value, changes)
 
     @property
     def _labels(self) -> str:
@@ -579,7 +581,7 @@ class UnionType(FieldType):
                     return parsed
                 readings.append(parsed)
         if not readings:
-            raise InvalidValue(f"{kind_in_words(value)} is not one of: {self._labels}.")
+            raise InvalidValue(f"{describe_kind(value)} is not one of: {self._labels}.")
         return readings[0]
 
 

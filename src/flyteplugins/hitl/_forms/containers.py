@@ -16,8 +16,8 @@ from pydantic import JsonValue
 
 from .._text import quoted
 from .._types import KEYS, KIND
-from .field_type import FieldContext, FieldType, FormattedValue, FormField, FormRow, Leaves, outline_of
-from .scalars import checked_text
+from .field_type import FieldContext, FieldType, FormattedValue, FormField, FormRow, Transforms, outline_of
+from .scalars import validate_unicode
 from .schema import Node, check_count, count_values
 from .values import (
     FormEntries,
@@ -25,10 +25,10 @@ from .values import (
     Pair,
     ValidationProblems,
     describe,
+    describe_kind,
     join_words,
-    kind_in_words,
     nested_name,
-    parsed_items,
+    parse_items,
     read_json,
 )
 
@@ -76,9 +76,9 @@ def optional_field(inner: FieldType, context: FieldContext) -> FormField:
     content: dict[str, object] = {"kind": "maybe", "noun": _as_noun(label), "label": label}
     if not context.entries.rows(context.name):
         added = tuple(inner.blank(nested_name(context.name, GIVEN)))
-        return inner.plain(context, errors=(), **content, can_add=True, added=added)
+        return inner.build_field(context, errors=(), **content, can_add=True, added=added)
     member = inner.field(context.inside(GIVEN, context.path, context.label))
-    return inner.plain(context, errors=(), **content, rows=(FormRow(row=GIVEN, number=1, members=(member,)),))
+    return inner.build_field(context, errors=(), **content, rows=(FormRow(row=GIVEN, number=1, members=(member,)),))
 
 
 def _rows_of(entries: FormEntries, name: str) -> Sequence[str]:
@@ -101,8 +101,8 @@ class CompoundType(FieldType):
     @abstractmethod
     def parts(self, value: JsonValue) -> Iterator[Part]: ...
 
-    def mapped(self, value: JsonValue, changes: Leaves) -> JsonValue:
-        changed = {step: child.mapped(part, changes) for step, child, part in self.parts(value)}
+    def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
+        changed = {step: child.transform(part, changes) for step, child, part in self.parts(value)}
         return list(changed.values()) if self.json_type == "array" else changed  # type: ignore[return-value]
 
 
@@ -151,7 +151,7 @@ class ObjectType(CompoundType):
     def parse_json(self, value: object) -> JsonValue:
         content = as_json(value)
         if not isinstance(content, dict):
-            raise InvalidValue(f"{kind_in_words(content)} is not an object. Send one with {self._names}.")
+            raise InvalidValue(f"{describe_kind(content)} is not an object. Send one with {self._names}.")
         count_values(len(self.members) + len(content))
         problems = ValidationProblems()
         parsed: dict[str, JsonValue] = {}
@@ -170,7 +170,7 @@ class ObjectType(CompoundType):
                 problems.add(f"There is no such field. Use {self._names}.", (name,))
                 continue
             with problems.at(name):
-                parsed[checked_text(name)] = self._extra.parse_part(content[name])
+                parsed[validate_unicode(name)] = self._extra.parse_part(content[name])
         problems.raise_any()
         return parsed
 
@@ -198,17 +198,17 @@ class ObjectType(CompoundType):
             at = context.inside(name, (*context.path, name), child.node.label)
             make = partial(optional_field, child) if self._is_optional(name) else child.field
             members.append(make(at))
-        return self.plain(context, kind="object", members=tuple(members))
+        return self.build_field(context, kind="object", members=tuple(members))
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         parts = (
-            replace(child.words(part), label=child.node.label)
+            replace(child.format(part), label=child.node.label)
             for name, child, part in self.parts(value)
             if name in self.shown_members and not child.is_blank(part)
         )
         return FormattedValue(parts=tuple(parts))
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         return {name: child.example() for name, child in self.members.items() if self._is_sent(name)}
 
     def outline(self) -> str:
@@ -266,13 +266,13 @@ class TupleType(ObjectType):
     def parse_json(self, value: object) -> JsonValue:
         content = as_json(value)
         if not isinstance(content, list) or len(content) != len(self.members):
-            raise InvalidValue(f"{kind_in_words(content)} is not a list of {len(self.members)} values. Send one.")
+            raise InvalidValue(f"{describe_kind(content)} is not a list of {len(self.members)} values. Send one.")
         return list(members_of(super().parse_json(dict(enumerate(content)))).values())
 
-    def words(self, value: JsonValue) -> FormattedValue:
-        return FormattedValue(parts=tuple(child.words(part) for _, child, part in self.parts(value)), is_list=True)
+    def format(self, value: JsonValue) -> FormattedValue:
+        return FormattedValue(parts=tuple(child.format(part) for _, child, part in self.parts(value)), is_list=True)
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         return [child.example() for child in self.members.values()]
 
     def outline(self) -> str:
@@ -290,10 +290,10 @@ class ConstType(FieldType):
         return "const" in node or node.get("type") == "null"
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
-        return self.own_example()
+        return self.default_example()
 
     def parse_json(self, value: object) -> JsonValue:
-        only = self.own_example()
+        only = self.default_example()
         if (type(value) is not type(only) or value != only) and value != str(only):
             raise InvalidValue(f"{describe(value)} is not {json.dumps(only)}, the only valid value.")
         return only
@@ -302,17 +302,17 @@ class ConstType(FieldType):
         return iter(())
 
     def field(self, context: FieldContext) -> FormField:
-        return self.plain(context, text=str(self.own_example()))
+        return self.build_field(context, text=str(self.default_example()))
 
-    def words(self, value: JsonValue) -> FormattedValue:
-        return FormattedValue(text=str(self.own_example()))
+    def format(self, value: JsonValue) -> FormattedValue:
+        return FormattedValue(text=str(self.default_example()))
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         only: JsonValue = self.node.get("const")
         return only
 
     def outline(self) -> str:
-        return json.dumps(self.own_example(), ensure_ascii=False)
+        return json.dumps(self.default_example(), ensure_ascii=False)
 
 
 class RowsType(CompoundType):
@@ -351,7 +351,7 @@ class RowsType(CompoundType):
             yield from self.entries(self.node["default"], name)
             return
         yield name, ""
-        for number in range(min(self.node.least_count, MAX_ROWS)):
+        for number in range(min(self.node.min_count, MAX_ROWS)):
             yield name, str(number)
             yield from self.item.blank(self.value_name(nested_name(name, number)))
 
@@ -361,8 +361,8 @@ class RowsType(CompoundType):
             at = context.inside(row, (*context.path, number), f"{self.item.node.label or 'Entry'} {number + 1}")
             rows.append(FormRow(row=row, number=number + 1, members=self.row_fields(at)))
         new_row = nested_name(context.name, context.entries.free_row(context.name))
-        most = MAX_ROWS if self.node.greatest_count is None else min(self.node.greatest_count, MAX_ROWS)
-        return self.plain(
+        most = MAX_ROWS if self.node.max_count is None else min(self.node.max_count, MAX_ROWS)
+        return self.build_field(
             context,
             rows=tuple(rows),
             can_add=len(rows) < most,
@@ -371,10 +371,10 @@ class RowsType(CompoundType):
             noun=_as_noun(self.item.node.label),
         )
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         parts = []
         for step, child, part in self.parts(value):
-            words = FormattedValue() if child.is_blank(part) else child.words(part)
+            words = FormattedValue() if child.is_blank(part) else child.format(part)
             parts.append(replace(words, label=step) if isinstance(step, str) else words)
         if not parts:
             return FormattedValue(text="(empty)")
@@ -394,27 +394,27 @@ class ListType(RowsType):
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         entries.require(name)
-        return self.checked(
-            parsed_items(_rows_of(entries, name), lambda row: self.item.parse_form(entries, nested_name(name, row)))
+        return self.validate(
+            parse_items(_rows_of(entries, name), lambda row: self.item.parse_form(entries, nested_name(name, row)))
         )
 
     def parse_json(self, value: object) -> JsonValue:
         content = as_json(value)
         if not isinstance(content, list):
-            raise InvalidValue(f"{kind_in_words(content)} is not a list. Send one.")
+            raise InvalidValue(f"{describe_kind(content)} is not a list. Send one.")
         count_values(len(content))
-        return self.checked(parsed_items(content, self.item.parse_part))
+        return self.validate(parse_items(content, self.item.parse_part))
 
-    def own_example(self) -> JsonValue:
-        if self.item.node.is_again:  # A recursive type would go on forever.
+    def default_example(self) -> JsonValue:
+        if self.item.node.is_recursive:  # A recursive type would go on forever.
             return []
-        count = 1 if self.node.get("uniqueItems") else min(max(self.node.least_count, 1), MAX_ROWS)
+        count = 1 if self.node.get("uniqueItems") else min(max(self.node.min_count, 1), MAX_ROWS)
         return [self.item.example()] * min(count, self.node.get("maxItems", count))
 
     def outline(self) -> str:
-        return "[…]" if self.item.node.is_again else f"[{self.item.outline()}, …]"
+        return "[…]" if self.item.node.is_recursive else f"[{self.item.outline()}, …]"
 
-    def checked(self, values: list[JsonValue]) -> JsonValue:
+    def validate(self, values: list[JsonValue]) -> JsonValue:
         check_count(self.node, len(values))
         if self.node.get("uniqueItems"):
             _check_unique(self.item.node, values)
@@ -504,29 +504,29 @@ class MapType(RowsType):
                 raise InvalidValue("The name is empty. Type one, or remove the row.")
             return self.item.parse_form(entries, self.value_name(row))
 
-        return self._parsed(((_typed_key(entries, row), row) for row in rows), parse)
+        return self._parse_entries(((_typed_key(entries, row), row) for row in rows), parse)
 
     def parse_json(self, value: object) -> JsonValue:
         content = as_json(value)
         if not isinstance(content, dict):
-            raise InvalidValue(f"{kind_in_words(content)} is not an object. Send one.")
+            raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
         count_values(2 * len(content))
-        return self._parsed(content.items(), self.item.parse_part)
+        return self._parse_entries(content.items(), self.item.parse_part)
 
-    def own_example(self) -> JsonValue:
-        if self.item.node.is_again:
+    def default_example(self) -> JsonValue:
+        if self.item.node.is_recursive:
             return {}
         return {key_text(self.key.example()) if KEYS in self.node else "name": self.item.example()}
 
     def outline(self) -> str:
-        return "{…}" if self.item.node.is_again else f"{{{self.key.outline()}: {self.item.outline()}, …}}"
+        return "{…}" if self.item.node.is_recursive else f"{{{self.key.outline()}: {self.item.outline()}, …}}"
 
-    def _parsed(self, keyed: Iterable[tuple[str, Any]], parse: Callable[[Any], JsonValue]) -> JsonValue:
+    def _parse_entries(self, keyed: Iterable[tuple[str, Any]], parse: Callable[[Any], JsonValue]) -> JsonValue:
         problems = ValidationProblems()
         values: dict[str, JsonValue] = {}
         for key, each in keyed:
             with problems.at(key):
-                parsed = self._parsed_key(key)
+                parsed = self._parse_key(key)
                 if parsed in values:
                     raise InvalidValue(f"The name {quoted(parsed)} appears twice. Use each name once.")
                 values[parsed] = parse(each)
@@ -534,7 +534,7 @@ class MapType(RowsType):
         check_count(self.node, len(values))
         return values
 
-    def _parsed_key(self, key: str) -> str:
+    def _parse_key(self, key: str) -> str:
         try:
             return key_text(self.key.parse_json(key))
         except InvalidValue as error:
@@ -598,20 +598,20 @@ class ReviewType(ListType):
         return iter(())
 
     def field(self, context: FieldContext) -> FormField:
-        return self.plain(context)
+        return self.build_field(context)
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         """Counts the decisions: nobody reads ten thousand one by one."""
         is_partial = self.node.get(_PARTIAL) is True
         decided = [each for each in items_of(value) if each is not None or not is_partial]
         progress = f"{len(decided):,} of {self.node['minItems']:,}"
         if self.item.is_compound:
             return FormattedValue(text=f"{progress} decided")
-        counts = Counter(self.item.words(each).text for each in decided)
+        counts = Counter(self.item.format(each).text for each in decided)
         if len(counts) > _MAX_COUNTED:
             return FormattedValue(text=f"{progress} decided, {len(counts):,} different decisions")
         parts = (FormattedValue(label=text, text=f"{count:,}") for text, count in counts.most_common())
         return FormattedValue(parts=(FormattedValue(label="Decided", text=progress), *parts))
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         return [self.item.example()] * min(int(self.node["minItems"]), _MAX_EXAMPLES)

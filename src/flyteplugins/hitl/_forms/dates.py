@@ -17,7 +17,7 @@ from .scalars import FormatType
 from .schema import check_limits
 from .values import FormEntries, InvalidValue, Pair, nested_name
 
-MomentT = TypeVar("MomentT", date, time, datetime)
+TemporalT = TypeVar("TemporalT", date, time, datetime)
 
 EXACT = "exact"
 """The form entry for the part of a value that a browser's input can't hold, such as microseconds."""
@@ -109,7 +109,7 @@ class TimeType(ClockType):
     pattern = _TIME
 
     def read(self, text: str) -> JsonValue:
-        moment = _from_iso(time.fromisoformat, _padded(text))
+        moment = _from_iso(time.fromisoformat, _pad_fraction(text))
         check_limits(self.node, moment, time.fromisoformat)
         return moment.isoformat()
 
@@ -123,12 +123,12 @@ class DatetimeType(ClockType):
     what = "a date and time"
 
     def read(self, text: str) -> JsonValue:
-        return self._in_utc(_as_utc(parsed_datetime(text)))
+        return self._in_utc(_as_utc(parse_datetime(text)))
 
     def parse_json(self, value: object) -> str:
         if not isinstance(value, str):
             raise InvalidValue("It is not a date and time. Send a string such as 2026-01-31T14:30:00Z.")
-        moment = parsed_datetime(value.strip())
+        moment = parse_datetime(value.strip())
         if moment.tzinfo is None:
             raise InvalidValue(f"{quoted(value.strip())} has no time zone. Add one, as in 2026-01-31T14:30:00Z.")
         return self._in_utc(moment)
@@ -142,7 +142,7 @@ class DatetimeType(ClockType):
         # The input can't hold a local time that daylight saving skips or repeats. The page's script shows it again.
         return replace(field, text="", exact=field.text) if seen is None else replace(field, text=seen)
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         return FormattedValue(text=f"{_readable(value)} UTC")
 
     def _in_utc(self, moment: datetime) -> str:
@@ -150,7 +150,7 @@ class DatetimeType(ClockType):
             in_utc = moment.astimezone(timezone.utc)
         except OverflowError:
             raise InvalidValue("The year must be between 1 and 9999, in UTC.") from None
-        check_limits(self.node, in_utc, lambda limit: _as_utc(parsed_datetime(limit)))
+        check_limits(self.node, in_utc, lambda limit: _as_utc(parse_datetime(limit)))
         return in_utc.isoformat().replace("+00:00", "Z")
 
 
@@ -164,13 +164,13 @@ class NaiveDatetimeType(ClockType):
     default_hint = "Without a time zone."
 
     def read(self, text: str) -> JsonValue:
-        moment = parsed_datetime(text)
+        moment = parse_datetime(text)
         if moment.tzinfo is not None:
             raise InvalidValue(f"{quoted(text)} has a time zone. Leave it out.")
         check_limits(self.node, moment, datetime.fromisoformat)
         return moment.isoformat()
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         return FormattedValue(text=_readable(value))
 
 
@@ -184,19 +184,19 @@ class TimedeltaType(FormatType):
     default_hint = "For example, 90s, 1h 30min, 2 days or 1:30:00."
 
     def read(self, text: str) -> JsonValue:
-        duration = parsed_duration(text)
-        check_limits(self.node, duration, parsed_duration)
+        duration = parse_duration(text)
+        check_limits(self.node, duration, parse_duration)
         return iso_duration(duration)
 
     def to_text(self, value: JsonValue) -> str:
         """Formats a duration the way a person would type it, such as `1h 30min`."""
-        iso = iso_duration(parsed_duration(str(value)))
+        iso = iso_duration(parse_duration(str(value)))
         units = {"D": "d", "H": "h", "M": "min", "S": "s"}
         parts = [f"{amount}{units[unit]}" for amount, unit in re.findall(r"([0-9.]+)([DHMS])", iso)]
         return ("-" if iso.startswith("-") else "") + " ".join(parts)
 
 
-def parsed_duration(text: str) -> timedelta:
+def parse_duration(text: str) -> timedelta:
     """Reads a duration written as `PT1H30M`, `1h 30min` or `1:30:00`."""
     sign = -1 if text.startswith("-") else 1
     amount = text[text[:1] in ("+", "-") :].strip()
@@ -246,7 +246,7 @@ def _total(text: str) -> timedelta:
     return sum((size * unit for unit, size in parts.items()), timedelta(0))
 
 
-def parsed_datetime(text: str) -> datetime:
+def parse_datetime(text: str) -> datetime:
     """Reads a date and time, with or without a time zone."""
     day, _, clock = text.replace(" ", "T", 1).partition("T")
     zone = _ZONE.search(clock)
@@ -256,7 +256,7 @@ def parsed_datetime(text: str) -> datetime:
             f"{quoted(text)} is not a date and time. Use the format 2026-01-31T14:30:00, with Z at the end for UTC."
         )
     offset = "" if zone is None else zone[1].upper().replace("Z", "+00:00")
-    return _from_iso(datetime.fromisoformat, f"{day}T{_padded(clock)}{offset}")
+    return _from_iso(datetime.fromisoformat, f"{day}T{_pad_fraction(clock)}{offset}")
 
 
 def _readable(value: JsonValue) -> str:
@@ -268,7 +268,7 @@ def _as_input_value(text: str) -> str | None:
     if not text:
         return ""
     try:
-        moment = parsed_datetime(text.strip())
+        moment = parse_datetime(text.strip())
         in_utc = moment.astimezone(timezone.utc).replace(tzinfo=None) if moment.tzinfo else moment
     except (InvalidValue, OverflowError):
         return None
@@ -282,7 +282,7 @@ def _comparable(text: str) -> str:
     return f"{clock}.{fraction.ljust(6, '0')}"
 
 
-def _padded(clock: str) -> str:
+def _pad_fraction(clock: str) -> str:
     # Python 3.10 only reads fractions of a second with three or six digits.
     whole, point, fraction = clock.partition(".")
     return f"{whole}{point}{fraction.ljust(6, '0')}" if point else whole
@@ -292,36 +292,36 @@ def _as_utc(moment: datetime) -> datetime:
     return moment if moment.tzinfo else moment.replace(tzinfo=timezone.utc)
 
 
-def _from_iso(read: Callable[[str], MomentT], text: str) -> MomentT:
+def _from_iso(read: Callable[[str], TemporalT], text: str) -> TemporalT:
     try:
         return read(text)
     except ValueError:
         raise InvalidValue(f"{text} doesn't exist. Check the date and the time.") from None
 
 
-def with_naive_moments(schema: Any, value: JsonValue) -> Any:
+def with_naive_datetimes(schema: Any, value: JsonValue) -> Any:
     """Returns the schema with `naive-date-time` wherever the value has a time without a zone.
 
     Python uses `datetime` for both, and the author's value doesn't say which zone it is in.
     """
     changed = deepcopy(schema)
-    _mark_naive_moments(changed, changed.get("$defs", {}), value)
+    _mark_naive_datetimes(changed, changed.get("$defs", {}), value)
     return changed
 
 
-def _mark_naive_moments(schema: Any, definitions: Any, value: JsonValue) -> None:
+def _mark_naive_datetimes(schema: Any, definitions: Any, value: JsonValue) -> None:
     if not isinstance(schema, dict):
         return
     if "$ref" in schema:
-        _mark_naive_moments(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
+        _mark_naive_datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
     if schema.get("format") == "date-time" and isinstance(value, str) and _NAIVE.fullmatch(value):
         schema["format"] = "naive-date-time"
     for variant in (*schema.get("anyOf", ()), *schema.get("oneOf", ()), *schema.get("allOf", ())):
-        _mark_naive_moments(variant, definitions, value)
+        _mark_naive_datetimes(variant, definitions, value)
     if isinstance(value, dict):
         members = schema.get("properties", {})
         for name, each in value.items():
-            _mark_naive_moments(members.get(name, schema.get("additionalProperties")), definitions, each)
+            _mark_naive_datetimes(members.get(name, schema.get("additionalProperties")), definitions, each)
     for number, each in enumerate(value if isinstance(value, list) else ()):
         fixed = schema.get("prefixItems", ())
-        _mark_naive_moments(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)
+        _mark_naive_datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)

@@ -188,7 +188,7 @@ class FormattedValue:
         return f"{self.label}: {text}" if self.label else text
 
 
-Leaves = Mapping[str, Callable[[JsonValue], JsonValue]]
+Transforms = Mapping[str, Callable[[JsonValue], JsonValue]]
 """Functions that replace values, by the name of the field type."""
 
 
@@ -251,7 +251,7 @@ class FieldType(ABC):
         """Returns the field with its current content."""
 
     @abstractmethod
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         """Formats a value for people."""
 
     def example(self) -> JsonValue:
@@ -259,10 +259,10 @@ class FieldType(ABC):
         examples, default = self.node.get("examples"), self.node.get("default")
         if isinstance(examples, list) and examples:
             default = examples[0]
-        return self.own_example() if default is None else default
+        return self.default_example() if default is None else default
 
     @abstractmethod
-    def own_example(self) -> JsonValue: ...
+    def default_example(self) -> JsonValue: ...
 
     def is_blank(self, value: JsonValue) -> bool:
         """Whether a form that starts with this value starts with an empty required field."""
@@ -272,17 +272,17 @@ class FieldType(ABC):
         """Summarizes the expected JSON, such as `{"hours": int, "note"?: str}`."""
         return self.name
 
-    def mapped(self, value: JsonValue, changes: Leaves) -> JsonValue:
+    def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
         """Replaces the values of some types, such as all secrets."""
         change = changes.get(self.name)
         return value if change is None else change(value)
 
     def has_secret(self, value: JsonValue) -> bool:
         found: list[JsonValue] = []
-        self.mapped(value, {"secret": found.append})
+        self.transform(value, {"secret": found.append})
         return bool(found)
 
-    def plain(self, context: FieldContext, **content: object) -> FormField:
+    def build_field(self, context: FieldContext, **content: object) -> FormField:
         """Builds the field from what all types have in common and `content`."""
         path = format_path(context.path)
         values = {
@@ -347,12 +347,12 @@ class TextType(FieldType):
         if self.node.get("examples"):
             attributes["placeholder"] = self.to_text(self.node["examples"][0])
         text = context.entries.one(context.name) or ""
-        return self.plain(context, text=text, hint=self.hint(), attributes=attributes)
+        return self.build_field(context, text=text, hint=self.hint(), attributes=attributes)
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         return FormattedValue(text=self.to_text(value))
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         # The limits themselves are often valid.
         keywords = ("minimum", "maximum", "formatMinimum", "formatMaximum", "multipleOf", "x-multiple-of")
         limits = (self.node[keyword] for keyword in keywords if keyword in self.node)
@@ -383,4 +383,4 @@ def field_type_of(node: Node) -> FieldType:
 
 def outline_of(nested: FieldType) -> str:
     """Summarizes the JSON of a nested value. Recursive types end with “…”."""
-    return "…" if nested.node.is_again else nested.outline()
+    return "…" if nested.node.is_recursive else nested.outline()

@@ -63,15 +63,15 @@ class FileType(FieldType):
             yield name, str(members_of(value)["upload"])
 
     def field(self, context: FieldContext) -> FormField:
-        return _file_field(self.plain(context), _limits_of(self.node), context.entries.rows(context.name)[-1:])
+        return _file_field(self.build_field(context), _limits_of(self.node), context.entries.rows(context.name)[-1:])
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         content = members_of(value)
         size = content.get("size")
-        about = f" ({size_in_words(size)})" if isinstance(size, int) else ""
+        about = f" ({format_size(size)})" if isinstance(size, int) else ""
         return FormattedValue(text=f"{content.get('name', 'an uploaded file')}{about}")
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         return {"upload": "a" * 26}
 
 
@@ -85,7 +85,7 @@ class FilesType(OneFieldType):
         return super().matches(node) and node.child(node["items"]).get(KIND) == FileType.name
 
     def field(self, context: FieldContext) -> FormField:
-        plain = self.plain(context, is_required=self.node.get("minItems", 0) > 0)
+        plain = self.build_field(context, is_required=self.node.get("minItems", 0) > 0)
         uploads = context.entries.rows(context.name)
         # The files have no fields of their own, so their errors are shown here.
         file_errors = tuple(
@@ -102,7 +102,7 @@ def _limits_of(node: Node) -> Upload:
     return Upload(max_bytes=node.get(MAX_BYTES), media_types=tuple(node.get(MEDIA_TYPES, ())))
 
 
-def types_in_words(limits: Upload) -> str:
+def format_media_types(limits: Upload) -> str:
     """The allowed types, such as `PDF, any image`. Empty if every type is allowed."""
     names = []
     for media_type in limits.media_types:
@@ -112,7 +112,7 @@ def types_in_words(limits: Upload) -> str:
     return join_words(names)
 
 
-def size_in_words(size: int) -> str:
+def format_size(size: int) -> str:
     """A number of bytes for people, such as `3.2 MB`."""
     if size < 1000:
         return f"{size} byte" if size == 1 else f"{size} bytes"
@@ -123,6 +123,6 @@ def size_in_words(size: int) -> str:
 
 
 def _file_field(plain: FormField, limits: Upload, uploads: Any, **content: Any) -> FileField:
-    size = "" if limits.max_bytes is None else f"at most {size_in_words(limits.max_bytes)}"
-    values = {**vars(plain), "hint": sentence(types_in_words(limits), size), **content}
+    size = "" if limits.max_bytes is None else f"at most {format_size(limits.max_bytes)}"
+    values = {**vars(plain), "hint": sentence(format_media_types(limits), size), **content}
     return FileField(**values, limits=limits, uploads=tuple(uploads))

@@ -14,10 +14,10 @@ from pydantic import JsonValue
 from .._types import KIND, Change
 from ..errors import BodyTooLarge
 from .choices import VARIANT, ApprovalType, ToolCallType
-from .field_type import Choice, FieldContext, FormattedValue, FormField, Leaves, TextType, field_type_of
+from .field_type import Choice, FieldContext, FormattedValue, FormField, TextType, Transforms, field_type_of
 from .files import FileField, FileType
 from .scalars import HIDDEN, SECRET_FORMAT, SecretType
-from .schema import Node, limited_time, subschemas
+from .schema import Node, subschemas, validation_budget
 from .values import (
     MAX_CHANGE_PARTS,
     MAX_PARTS,
@@ -26,12 +26,12 @@ from .values import (
     InvalidValue,
     Path,
     ValidationProblem,
-    canonical_json,
     count_parts,
     format_path,
     initial_row,
     nested_name,
     path_of,
+    sorted_json,
 )
 
 T = TypeVar("T")
@@ -68,7 +68,7 @@ def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change
             (name if name in before else None, name if name in after else None) for name in names
         )
     elif isinstance(before, list) and isinstance(after, list):
-        pairs = _paired_rows(before, after, rows.get(format_path((ROOT, *path))))
+        pairs = _pair_rows(before, after, rows.get(format_path((ROOT, *path))))
     else:
         if type(before) is not type(after) or before != after:
             yield Change(path=format_path(path), kind="edited", before=before, after=after)
@@ -82,11 +82,11 @@ def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change
             yield from _changes(before[old], after[new], (*path, new), rows)
 
 
-def _paired_rows(
+def _pair_rows(
     before: Sequence[Any], after: Sequence[Any], rows: Sequence[int | None] | None
 ) -> Iterator[tuple[Any, Any]]:
     """Yields the index of each row before and after; `None` if it was added or removed."""
-    matching = matching_rows([*map(canonical_json, before)], [*map(canonical_json, after)], rows)
+    matching = matching_rows([*map(sorted_json, before)], [*map(sorted_json, after)], rows)
     same = sorted((old, new) for new, old in enumerate(matching) if old is not None)
     old_start = new_start = 0
     for old, new in (*_longest_in_order(same), (len(before), len(after))):
@@ -154,7 +154,7 @@ class Form:
 
     def proposed_call(self) -> str:
         """Formats the arguments of a tool call as plain text. Empty for other questions."""
-        values = self._type.proposed_in_words().lines() if isinstance(self._type, ToolCallType) else ()
+        values = self._type.format_proposed().lines() if isinstance(self._type, ToolCallType) else ()
         # Otherwise, a line of one argument could pass for another argument.
         return "\n".join(value.replace("\n", "\n  > ") for value in values)
 
@@ -188,7 +188,7 @@ class Form:
         # A copy, because entries track which names were read.
         entries = FormEntries(entries)
         try:
-            with limited_time():
+            with validation_budget():
                 value = self._type.parse_form(entries, ROOT)
         except InvalidValue:
             if ROOT in entries.unread():
@@ -199,18 +199,18 @@ class Form:
         if reasons:
             problems = [ValidationProblem(reason, path_of(name)) for name, reason in reasons.items()]
             raise InvalidValue(*problems[:_MAX_FIELD_ERRORS])
-        return _depth_checked(self._size_checked(value))
+        return _validate_depth(self._validate_size(value))
 
     def parse_json(self, value: object) -> JsonValue:
         """Validates a JSON value and returns it in the normalized form that is stored."""
         try:
-            with limited_time():
+            with validation_budget():
                 # Afterwards too, because defaults and JSON inside of texts add values.
-                return _depth_checked(self._size_checked(self._type.parse_json(self._size_checked(value))))
+                return _validate_depth(self._validate_size(self._type.parse_json(self._validate_size(value))))
         except RecursionError:
             raise InvalidValue(_TOO_DEEP) from None
 
-    def _size_checked(self, value: T) -> T:
+    def _validate_size(self, value: T) -> T:
         limit = MAX_CHANGE_PARTS if self.kind == "review" else MAX_PARTS
         if self.kind != "frame" and count_parts(value) > limit:  # Changes to a table have their own limits.
             raise InvalidValue(f"The answer has too many values. The limit is {limit:,}.")
@@ -231,7 +231,7 @@ class Form:
         """Returns the entries of an untouched form: the defaults."""
         return FormEntries(self._type.blank(ROOT))
 
-    def filled(self, value: JsonValue) -> FormEntries:
+    def fill(self, value: JsonValue) -> FormEntries:
         """Returns the entries for a value: the inverse of `parse_form`."""
         return FormEntries(self._type.entries(value, ROOT))
 
@@ -265,7 +265,7 @@ class Form:
                 found[each.path] = tuple(range(len(each.members)))
         return found
 
-    def acted(self, entries: FormEntries, action: str) -> FormEntries:
+    def apply_action(self, entries: FormEntries, action: str) -> FormEntries:
         """Returns the entries after a click on one of the form's own buttons.
 
         Args:
@@ -288,12 +288,12 @@ class Form:
             return entries.without_row(name, row)
         return entries.with_row_moved(name, row, -1 if verb == "up" else 1)
 
-    def words(self, value: JsonValue) -> FormattedValue:
-        return self._type.words(value)
+    def format(self, value: JsonValue) -> FormattedValue:
+        return self._type.format(value)
 
     def text(self, value: JsonValue) -> str:
         """Formats a value as plain text of one or more lines."""
-        return "\n".join(self.words(value).lines())
+        return "\n".join(self.format(value).lines())
 
     def changes(self, before: JsonValue, after: JsonValue, rows: Rows | None = None) -> tuple[Change, ...]:
         """Returns all differences between two values, in the order of the second one, without secrets.
@@ -301,15 +301,15 @@ class Form:
         Args:
             rows: Which initial row each row of a list is, if the form knows.
         """
-        changes = _changes(self.masked(before), self.masked(after), (), rows or {})
+        changes = _changes(self.mask_secrets(before), self.mask_secrets(after), (), rows or {})
         return tuple(each for each in changes if self.kind != "tool_call" or each.path.startswith("arguments."))
 
-    def masked(self, value: JsonValue) -> JsonValue:
-        return self.mapped(value, {"secret": lambda secret: HIDDEN}) if self.takes_secrets else value
+    def mask_secrets(self, value: JsonValue) -> JsonValue:
+        return self.transform(value, {"secret": lambda secret: HIDDEN}) if self.takes_secrets else value
 
-    def mapped(self, value: JsonValue, changes: Leaves) -> JsonValue:
+    def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
         """Replaces the parts of a value that have certain field types."""
-        return self._type.mapped(value, changes)
+        return self._type.transform(value, changes)
 
     def outline(self) -> str:
         """Summarizes the possible answers: the choices, or the expected JSON. `?` marks optional members."""
@@ -336,12 +336,12 @@ class Form:
         return json.dumps(example)
 
 
-def _depth_checked(value: JsonValue, depth: int = 0) -> JsonValue:
+def _validate_depth(value: JsonValue, depth: int = 0) -> JsonValue:
     if depth > _MAX_DEPTH:
         raise InvalidValue(_TOO_DEEP)
     if isinstance(value, (list, dict)):
         for each in value.values() if isinstance(value, dict) else value:
-            _depth_checked(each, depth + 1)
+            _validate_depth(each, depth + 1)
     return value
 
 
@@ -354,7 +354,7 @@ _OTHER_BYTES = 4_096
 
 def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
     """Checks that a browser can send the form back if it starts with this value."""
-    entries = form.filled(value)
+    entries = form.fill(value)
     count = len(list(entries))
     if count > MAX_FORM_FIELDS:
         raise InvalidValue(f"It fills {count:,} fields. The limit for a form is {MAX_FORM_FIELDS:,}.")
@@ -362,7 +362,7 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
         raise InvalidValue(f"It is nested too deeply. The limit for a form is {MAX_NAME_STEPS} levels.")
     if count_parts(value) > MAX_PARTS:
         raise InvalidValue(f"It has too many values. The limit is {MAX_PARTS:,}.")
-    _depth_checked(value)
+    _validate_depth(value)
     try:
         form.field(entries)
     except BodyTooLarge:

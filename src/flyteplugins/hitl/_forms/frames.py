@@ -21,17 +21,17 @@ from pydantic_core import from_json
 from typing_extensions import Self
 
 from .._storage.records import Frozen
-from .._text import clipped, first_line, short_repr, type_of
+from .._text import first_line, short_repr, truncate, type_of
 from .._types import KIND, FrameChange
 from ..errors import DamagedRecord, InvalidParameter
 from .containers import members_of
-from .dates import parsed_datetime
+from .dates import parse_datetime
 from .field_type import FieldContext, FieldType, FormattedValue, FormField, field_type_of
 from .form import Rows
 from .json_schema import OPEN_A_FRAME
 from .schema import Node
 from .spec import AnswerSpec, ProvidedValue
-from .values import MAX_CHANGE_PARTS, FormEntries, InvalidValue, Pair, ValidationProblems, parsed_items, read_json
+from .values import MAX_CHANGE_PARTS, FormEntries, InvalidValue, Pair, ValidationProblems, parse_items, read_json
 
 MAX_ROWS = 100_000
 """What a browser can scroll smoothly."""
@@ -64,7 +64,7 @@ _ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")
 _MAX_SHOWN_CHARACTERS = 300
 
 
-def zone_named(name: str) -> tzinfo | None:
+def find_zone(name: str) -> tzinfo | None:
     """Returns the time zone of a column, or `None` if this machine doesn't know it."""
     if name == "UTC":
         return timezone.utc
@@ -79,7 +79,7 @@ def zone_named(name: str) -> tzinfo | None:
         return None
 
 
-def moment_in_text(count: int, unit: str, zone: str | None) -> str:
+def format_timestamp(count: int, unit: str, zone: str | None) -> str:
     """Formats a time as ISO 8601: local time with its UTC offset if there is a zone.
 
     Args:
@@ -89,7 +89,7 @@ def moment_in_text(count: int, unit: str, zone: str | None) -> str:
     seconds, rest = divmod(count, 10**digits)
     try:
         moment = _EPOCH + timedelta(seconds=seconds)
-        local = moment if zone is None else moment.astimezone(zone_named(zone) or timezone.utc)
+        local = moment if zone is None else moment.astimezone(find_zone(zone) or timezone.utc)
     except OverflowError:
         return f"{count} {unit} since 1970"
     text = local.isoformat()
@@ -97,15 +97,15 @@ def moment_in_text(count: int, unit: str, zone: str | None) -> str:
     return text[:19] + fraction + ("" if zone is None else text[19:])
 
 
-def read_moment(text: str, unit: str, zone: str | None) -> int:
-    """Reads what `moment_in_text` wrote or a person typed, as units since 1970."""
+def parse_timestamp(text: str, unit: str, zone: str | None) -> int:
+    """Reads what `format_timestamp` wrote or a person typed, as units since 1970."""
     text = text.strip()
     digits, fraction = DIGITS[unit], _FRACTION.search(text)
     typed_digits = fraction[1].rstrip("0") if fraction else ""
     if len(typed_digits) > digits:
         allowed = f"at most {digits} digits after the seconds" if digits else "whole seconds"
         raise InvalidValue(f"The time is more precise than the column. Use {allowed}.")
-    moment = parsed_datetime(_FRACTION.sub("", text) if ":" in text else f"{text} 00:00")
+    moment = parse_datetime(_FRACTION.sub("", text) if ":" in text else f"{text} 00:00")
     if zone is None:
         if moment.tzinfo:
             raise InvalidValue("The column has no time zone. Leave it out.")
@@ -119,7 +119,7 @@ def read_moment(text: str, unit: str, zone: str | None) -> int:
 
 
 def _in_zone(local: datetime, zone: str) -> datetime:
-    known = zone_named(zone)
+    known = find_zone(zone)
     if known is None:
         raise InvalidValue("Add the UTC offset, such as +01:00.")
     early, late = (local.replace(tzinfo=known, fold=fold) for fold in (0, 1))
@@ -167,10 +167,10 @@ class Column(Frozen):
             return _safe_integer(parsed)
         if self.kind == "datetime":
             unit = self.unit or "us"
-            return moment_in_text(read_moment(parsed, unit, self.zone), unit, self.zone)
+            return format_timestamp(parse_timestamp(parsed, unit, self.zone), unit, self.zone)
         if self.kind == "float":
             try:
-                self._packed(parsed)
+                self._pack(parsed)
             except OverflowError:
                 raise InvalidValue(f"The number is too large for the column's {self.bits}-bit floats.") from None
         return cast(Cell, parsed)
@@ -178,7 +178,7 @@ class Column(Frozen):
     def is_same(self, one: Cell, other: Cell) -> bool:
         """Whether the data frame stores the same for both."""
         if self.kind == "float" and isinstance(one, float) and isinstance(other, float):
-            return self._packed(one) == self._packed(other)  # Tells 0.0 from -0.0.
+            return self._pack(one) == self._pack(other)  # Tells 0.0 from -0.0.
         return type(one) is type(other) and one == other
 
     @cached_property
@@ -194,7 +194,7 @@ class Column(Frozen):
         text = {"type": "string", "maxLength": MAX_CELL_CHARACTERS}
         return field_type_of(Node.at_root(schemas.get(self.kind, text)))
 
-    def _packed(self, number: float) -> bytes:
+    def _pack(self, number: float) -> bytes:
         return struct.pack(_FLOAT_FORMATS[self.bits or 64], number)
 
 
@@ -219,7 +219,7 @@ def as_cells(values: Iterable[Any], column: Column) -> list[Cell]:
         "int": _safe_integer,
         "float": _finite_number,
         "date": str,
-        "datetime": lambda count: moment_in_text(count, column.unit or "us", column.zone),
+        "datetime": lambda count: format_timestamp(count, column.unit or "us", column.zone),
         "other": as_text,
     }
     read = convert.get(column.kind)
@@ -234,7 +234,7 @@ def as_values(cells: Sequence[Cell], column: Column) -> list[Any]:
     convert: dict[Kind, Callable[[Any], Any]] = {
         "int": int,
         "date": date.fromisoformat,
-        "datetime": lambda text: read_moment(text, column.unit or "us", column.zone),
+        "datetime": lambda text: parse_timestamp(text, column.unit or "us", column.zone),
     }
     read = convert.get(column.kind)
     return [cell if cell is None or read is None else read(cell) for cell in cells]
@@ -312,7 +312,7 @@ def as_text(value: object) -> str:
         text = str(ordered)
     except Exception:
         text = short_repr(value)
-    text = clipped(_ADDRESS.sub("", text[:2000]), _MAX_SHOWN_CHARACTERS)
+    text = truncate(_ADDRESS.sub("", text[:2000]), _MAX_SHOWN_CHARACTERS)
     return text.encode(errors="backslashreplace").decode()
 
 
@@ -355,7 +355,7 @@ class FrameChanges:
             "removed": list(self.removed),
         }
 
-    def in_words(self) -> str:
+    def summary(self) -> str:
         """A summary such as “3 cells changed, 1 row added”."""
         counts = (
             (len(self.edited), "cell", "changed"),
@@ -435,9 +435,9 @@ def _read_added(table: FrameTable, rows: list[Any]) -> tuple[tuple[Cell, ...], .
     def read_row(row: Any) -> tuple[Cell, ...]:
         if not isinstance(row, list) or len(row) != len(table.columns):
             raise InvalidValue(f"A new row is a list of {len(table.columns)} cells.")
-        return tuple(parsed_items(zip(table.columns, row, strict=True), read_cell))
+        return tuple(parse_items(zip(table.columns, row, strict=True), read_cell))
 
-    return tuple(parsed_items(rows, read_row))
+    return tuple(parse_items(rows, read_row))
 
 
 class FrameType(FieldType):
@@ -457,13 +457,13 @@ class FrameType(FieldType):
         yield name, json.dumps(value)
 
     def field(self, context: FieldContext) -> FormField:
-        return self.plain(context, text=context.entries.one(context.name) or "")
+        return self.build_field(context, text=context.entries.one(context.name) or "")
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         changes = {name: tuple(members_of(value).get(name) or ()) for name in ("edited", "added", "removed")}
-        return FormattedValue(text=FrameChanges(**changes).in_words())
+        return FormattedValue(text=FrameChanges(**changes).summary())
 
-    def own_example(self) -> JsonValue:
+    def default_example(self) -> JsonValue:
         return FrameChanges().to_json()
 
 

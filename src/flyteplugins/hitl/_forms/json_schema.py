@@ -20,7 +20,7 @@ from pydantic.errors import PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
 
 from .._text import first_line
-from .._types import KEYS, KIND, LABELS, OwnType, Upload, own_type_in
+from .._types import KEYS, KIND, LABELS, CustomType, Upload, custom_type_of
 from ..errors import UnsupportedType
 from .dates import iso_duration
 from .field_type import field_type_of
@@ -133,7 +133,7 @@ class AnswerSchema(GenerateJsonSchema):
         super().__init__()
         self.needs_workflow = False
         self.classes: dict[type, Fields] = {}
-        self.own_types: dict[type, OwnType[Any, Any]] = {}
+        self.custom_types: dict[type, CustomType[Any, Any]] = {}
         self._fields = Fields({})
         self._depth = 0
         self._unions: list[Schema] = []
@@ -147,9 +147,9 @@ class AnswerSchema(GenerateJsonSchema):
             answer |= {keyword: _limit_as_text(limit) for keyword, limit in limits.items() if limit is not None}
         if _has_hidden_rules(schema, answer):
             self.needs_workflow = True
-        own_type = own_type_in(schema)
-        if own_type is not None:
-            self.own_types[own_type.python_type] = own_type
+        custom_type = custom_type_of(schema)
+        if custom_type is not None:
+            self.custom_types[custom_type.python_type] = custom_type
         if not self._depth:
             # The references of recursive types can be resolved only at the end.
             for union in self._unions:
@@ -377,15 +377,15 @@ def tidy_defaults(schema: Schema) -> None:
     root = Node({}, schema.get("$defs", {}))
     for part in subschemas(schema):
         if "default" in part:
-            for default in _normalized(root, part, part.pop("default")):
+            for default in _normalize(root, part, part.pop("default")):
                 part["default"] = default
         if "examples" in part:
-            examples = [each for given in part.pop("examples") for each in _normalized(root, part, given)]
+            examples = [each for given in part.pop("examples") for each in _normalize(root, part, given)]
             if examples:
                 part["examples"] = examples
 
 
-def _normalized(root: Node, part: Schema, given: Any) -> list[JsonValue]:
+def _normalize(root: Node, part: Schema, given: Any) -> list[JsonValue]:
     """Returns a list with the value, or an empty one."""
     field_type = field_type_of(root.child(part))
     try:

@@ -24,7 +24,7 @@ from .frames import (
     as_text,
     as_values,
     check_size,
-    zone_named,
+    find_zone,
 )
 
 _INTS = (
@@ -83,10 +83,12 @@ def rows(frame: pd.DataFrame, positions: Sequence[int]) -> list[tuple[Any, ...]]
 
 def _columns(frame: pd.DataFrame) -> tuple[Column, ...]:
     described = ((name, frame.iloc[:, position]) for position, name in enumerate(frame.columns))
-    return tuple(Column(name=as_text(name), dtype=str(each.dtype), **_described(each)) for name, each in described)
+    return tuple(
+        Column(name=as_text(name), dtype=str(each.dtype), **_describe_column(each)) for name, each in described
+    )
 
 
-def _described(series: pd.Series[Any]) -> dict[str, Any]:
+def _describe_column(series: pd.Series[Any]) -> dict[str, Any]:
     dtype: Any = series.dtype
     numpy_type = getattr(dtype, "numpy_dtype", dtype)  # The type behind a nullable one.
     if isinstance(dtype, (*_INTS, np.dtype)) and dtype.kind in "iu":
@@ -104,7 +106,7 @@ def _described(series: pd.Series[Any]) -> dict[str, Any]:
         choices = tuple(map(as_text, dtype.categories))
         is_clear = choices and len(set(choices)) == len(choices) and all(map(str.strip, choices))
         return {"kind": "choice", "choices": choices} if is_clear else {"kind": "other"}
-    if isinstance(dtype, pd.DatetimeTZDtype) and zone_named(str(dtype.tz)):
+    if isinstance(dtype, pd.DatetimeTZDtype) and find_zone(str(dtype.tz)):
         return {"kind": "datetime", "unit": dtype.unit, "zone": str(dtype.tz)}
     if isinstance(dtype, np.dtype) and dtype.kind == "M" and np.datetime_data(dtype)[0] in DIGITS:
         return {"kind": "datetime", "unit": np.datetime_data(dtype)[0]}
@@ -144,8 +146,8 @@ def _series(cells: list[Cell], column: Column, dtype: Any) -> Any:
     values = as_values(cells, column)
     if column.kind == "datetime":
         counts = np.array([_NOT_A_TIME if value is None else value for value in values], dtype="int64")
-        moments = pd.Series(counts.view(f"datetime64[{column.unit}]"))
-        return moments if column.zone is None else moments.dt.tz_localize("UTC").dt.tz_convert(dtype.tz)
+        timestamps = pd.Series(counts.view(f"datetime64[{column.unit}]"))
+        return timestamps if column.zone is None else timestamps.dt.tz_localize("UTC").dt.tz_convert(dtype.tz)
     return pd.Series(values, dtype=dtype)
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import polars as pl
 
-from .frames import Cell, Column, FrameChanges, FrameTable, as_cells, as_text, as_values, check_size, zone_named
+from .frames import Cell, Column, FrameChanges, FrameTable, as_cells, as_text, as_values, check_size, find_zone
 
 _SIZED = re.compile(r"(U?)(Int|Float)([0-9]+)")
 
@@ -42,10 +42,10 @@ def rows(frame: pl.DataFrame, positions: Sequence[int]) -> list[tuple[Any, ...]]
 
 
 def _columns(frame: pl.DataFrame) -> tuple[Column, ...]:
-    return tuple(Column(name=as_text(each.name), dtype=str(each.dtype), **_described(each)) for each in frame)
+    return tuple(Column(name=as_text(each.name), dtype=str(each.dtype), **_describe_column(each)) for each in frame)
 
 
-def _described(series: pl.Series) -> dict[str, Any]:
+def _describe_column(series: pl.Series) -> dict[str, Any]:
     dtype = series.dtype
     kinds: dict[Any, str] = {pl.Boolean: "bool", pl.String: "str", pl.Date: "date"}
     if dtype in kinds:
@@ -57,7 +57,7 @@ def _described(series: pl.Series) -> dict[str, Any]:
         bits = int(sized[3])
         least, greatest = (0, 2**bits - 1) if sized[1] else (-(2 ** (bits - 1)), 2 ** (bits - 1) - 1)
         return {"kind": "int", "least": str(least), "greatest": str(greatest)}
-    if isinstance(dtype, pl.Datetime) and (dtype.time_zone is None or zone_named(dtype.time_zone)):
+    if isinstance(dtype, pl.Datetime) and (dtype.time_zone is None or find_zone(dtype.time_zone)):
         return {"kind": "datetime", "unit": dtype.time_unit, "zone": dtype.time_zone}
     if isinstance(dtype, (pl.Enum, pl.Categorical)):
         given = dtype.categories if isinstance(dtype, pl.Enum) else series.drop_nulls().unique().cast(pl.String).sort()

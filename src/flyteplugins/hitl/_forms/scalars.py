@@ -15,8 +15,8 @@ from pydantic_core import SchemaValidator, core_schema
 
 from .._text import quoted
 from .field_type import FormattedValue, TextType
-from .schema import CASE, STRIP, Node, check_count, check_limits, check_text, limits_in_words
-from .values import InvalidValue, describe, join_words, kind_in_words, read_json
+from .schema import CASE, STRIP, Node, check_count, check_limits, check_text, format_limits
+from .values import InvalidValue, describe, describe_kind, join_words, read_json
 
 SCHEMES = "x-schemes"
 """The schema keyword for the schemes a URL may have."""
@@ -32,7 +32,7 @@ MAX_INT_DIGITS = 4300
 _TOO_LARGE = 10**MAX_INT_DIGITS
 
 
-def checked_text(text: str) -> str:
+def validate_unicode(text: str) -> str:
     """Returns the text if it can be encoded as UTF-8, or raises `InvalidValue`."""
     try:
         text.encode()
@@ -71,7 +71,7 @@ class ParsedType(TextType):
         """
 
     def parse_text(self, text: str) -> JsonValue:
-        stripped = checked_text(text.strip())
+        stripped = validate_unicode(text.strip())
         if not stripped:
             raise InvalidValue(f"Enter {self.what}, such as {self.to_text(self.sample)}.")
         try:
@@ -84,7 +84,7 @@ class ParsedType(TextType):
         raise InvalidValue(f"{quoted(stripped)} is not {self.what}. {self.advice}")
 
     def hint(self) -> str:
-        return sentence(limits_in_words(self.node)) or self.default_hint
+        return sentence(format_limits(self.node)) or self.default_hint
 
 
 class IntType(ParsedType):
@@ -160,7 +160,7 @@ class StrType(TextType):
     def parse_json(self, value: object) -> str:
         if not isinstance(value, str):
             raise InvalidValue(f"{describe(value)} is not text. Send a string.")
-        text = checked_text(value)
+        text = validate_unicode(value)
         if self.node.get(STRIP):
             text = text.strip()
         if CASE in self.node:
@@ -220,7 +220,7 @@ class DecimalType(FormatType):
 
     def hint(self) -> str:
         places = self.node.get("x-decimal-places")
-        limits = sentence(limits_in_words(self.node), "" if places is None else f"at most {places} decimal places")
+        limits = sentence(format_limits(self.node), "" if places is None else f"at most {places} decimal places")
         return limits or self.default_hint
 
     def _check_digits(self, number: Decimal) -> None:
@@ -316,11 +316,11 @@ class SecretType(TextType):
 
     def parse_json(self, value: object) -> JsonValue:
         if not isinstance(value, str):
-            raise InvalidValue(f"{kind_in_words(value)} is not text. Send a string.")
+            raise InvalidValue(f"{describe_kind(value)} is not text. Send a string.")
         return self.parse_text(value)
 
     def parse_text(self, text: str) -> str:
-        check_text(self.node, checked_text(text))
+        check_text(self.node, validate_unicode(text))
         return text
 
     def is_blank(self, value: JsonValue) -> bool:
@@ -329,7 +329,7 @@ class SecretType(TextType):
     def to_text(self, value: JsonValue) -> str:
         return ""  # Never send a secret to a browser: neither a default, nor one that was typed and rejected.
 
-    def words(self, value: JsonValue) -> FormattedValue:
+    def format(self, value: JsonValue) -> FormattedValue:
         return FormattedValue(text=HIDDEN)
 
     def hint(self) -> str:
@@ -350,7 +350,7 @@ class JsonType(TextType):
         if not text.strip():
             raise InvalidValue('Enter JSON, such as {"name": 1}.')
         try:
-            value: JsonValue = read_json(checked_text(text))
+            value: JsonValue = read_json(validate_unicode(text))
         except ValueError as error:
             raise InvalidValue(f"This JSON can't be read: {error}.") from None
         return self.parse_json(value)
@@ -367,7 +367,7 @@ class JsonType(TextType):
             raise InvalidValue("A number is too large for JSON. The limit is 1.8e308.") from None
         if self.node.get("type") == "object":
             if not isinstance(content, dict):
-                raise InvalidValue(f"{kind_in_words(content)} is not an object. Send one.")
+                raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
             check_count(self.node, len(content))
         return content
 

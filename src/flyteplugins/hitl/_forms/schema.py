@@ -45,7 +45,7 @@ class Node:
 
     Attributes:
         trail: All references followed so far.
-        is_again: Whether one of them was followed twice, so the type is recursive.
+        is_recursive: Whether one of them was followed twice, so the type is recursive.
         is_initial: Whether it parses a form's initial value, which may be incomplete.
     """
 
@@ -53,7 +53,7 @@ class Node:
     definitions: Mapping[str, Any] = field(repr=False)
     label: str = ""
     trail: tuple[str, ...] = ()
-    is_again: bool = False
+    is_recursive: bool = False
     is_initial: bool = False
 
     @classmethod
@@ -74,11 +74,11 @@ class Node:
         return str(self.get("description", ""))
 
     @property
-    def least_count(self) -> int:
+    def min_count(self) -> int:
         return int(self.get("minItems", self.get("minProperties", 0)))
 
     @property
-    def greatest_count(self) -> int | None:
+    def max_count(self) -> int | None:
         count: int | None = self.get("maxItems", self.get("maxProperties"))
         return count
 
@@ -86,7 +86,7 @@ class Node:
         """Returns the node of a nested schema; `name` is its property name, if it has one."""
         raw: Mapping[str, Any] = schema if isinstance(schema, Mapping) else {}
         label = _label(raw, name)
-        trail, is_again = self.trail, False
+        trail, is_recursive = self.trail, False
         # Limited, because the references in a manipulated record could be circular.
         for _ in range(20):
             if "$ref" not in raw:
@@ -94,9 +94,11 @@ class Node:
             reference = str(raw["$ref"])
             rest = {keyword: content for keyword, content in raw.items() if keyword != "$ref"}
             raw = {**self.definitions.get(reference.rpartition("/")[2], {}), **rest}
-            is_again = is_again or reference in trail
+            is_recursive = is_recursive or reference in trail
             trail = (*trail, reference)
-        return replace(self, schema=raw, label=label or str(raw.get("title", "")), trail=trail, is_again=is_again)
+        return replace(
+            self, schema=raw, label=label or str(raw.get("title", "")), trail=trail, is_recursive=is_recursive
+        )
 
 
 def _label(schema: Mapping[str, Any], name: str) -> str:
@@ -146,16 +148,16 @@ def check_limits(node: Node, value: Any, read: Callable[[Any], Any] = lambda lim
         raise InvalidValue(*exceeded)
 
 
-def limits_in_words(node: Node) -> str:
+def format_limits(node: Node) -> str:
     return ", ".join(f"{words} {node[keyword]}" for keyword, (words, _) in _LIMITS.items() if keyword in node)
 
 
 def check_count(node: Node, count: int) -> None:
     """Checks the number of items or members, and raises `InvalidValue`."""
-    if count < node.least_count:
-        raise InvalidValue(f"Add more: at least {node.least_count} required, {count} given.")
-    if node.greatest_count is not None and count > node.greatest_count:
-        raise InvalidValue(f"Remove some: at most {node.greatest_count} allowed, {count} given.")
+    if count < node.min_count:
+        raise InvalidValue(f"Add more: at least {node.min_count} required, {count} given.")
+    if node.max_count is not None and count > node.max_count:
+        raise InvalidValue(f"Remove some: at most {node.max_count} allowed, {count} given.")
 
 
 STRIP = "x-strip"
@@ -197,7 +199,7 @@ def too_long(what: str, length: int, limit: int) -> str:
 def _matches(node: Node, text: str) -> bool:
     pattern, flags = str(node["pattern"]), node.get(FLAGS)
     if flags is not None or node.get(ENGINE) == "python-re":
-        with limited_time() as validation:
+        with validation_budget() as validation:
             return validation.match(pattern, flags or 0, text)
     return _is_valid(_pattern_validator(pattern), text)
 
@@ -262,7 +264,7 @@ class _Validation:
 
 
 @contextmanager
-def limited_time() -> Iterator[_Validation]:
+def validation_budget() -> Iterator[_Validation]:
     """Limits the total time for patterns, and the number of values, that are validated in the block."""
     outer = _current.get()
     if outer is not None:

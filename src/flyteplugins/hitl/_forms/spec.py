@@ -19,15 +19,15 @@ from pydantic_core import PydanticSerializationError, to_jsonable_python
 from typing_extensions import NotRequired, Self, TypedDict
 
 from .._text import first_line, short_repr, type_of
-from .._types import KIND, LABELS, OwnType, as_shown
+from .._types import KIND, LABELS, CustomType, to_pydantic_type
 from ..errors import InvalidParameter
 from .choices import ChoiceType
 from .containers import key_text
-from .dates import with_naive_moments
+from .dates import with_naive_datetimes
 from .form import Form, Rows, matching_rows
 from .json_schema import Fields, schema_of, tidy_defaults, type_name
 from .schema import Node, subschemas
-from .values import ROOT, InvalidValue, Path, ValidationProblem, canonical_json, format_path, parsed_items, parsed_parts
+from .values import ROOT, InvalidValue, Path, ValidationProblem, format_path, parse_items, parse_parts, sorted_json
 
 T = TypeVar("T")
 
@@ -113,11 +113,11 @@ class PydanticSpec(AnswerSpec[T]):
 
     def from_json(self, value: JsonValue, rows: Rows | None = None) -> T:
         if self.initial is None:
-            return cast(T, self._validated(value))
+            return cast(T, self._validate(value))
         given, original = self.initial, self.initial.value
-        is_untouched = canonical_json(value) == canonical_json(given.json)
+        is_untouched = sorted_json(value) == sorted_json(given.json)
         try:
-            answer = self._validated(value)
+            answer = self._validate(value)
         except Exception:
             # Validators may raise anything, and may reject even a value that the author constructed.
             if not is_untouched or self._is_partial(original):
@@ -126,13 +126,13 @@ class PydanticSpec(AnswerSpec[T]):
         baseline = answer
         if not is_untouched:
             try:
-                baseline = self._validated(given.untouched)
+                baseline = self._validate(given.untouched)
             except Exception:
                 baseline = UNKNOWN
-        return cast(T, self._editor.edited(original, baseline, answer, rows or {}))
+        return cast(T, self._editor.merge(original, baseline, answer, rows or {}))
 
     def after_deadline(self, value: JsonValue) -> T:
-        if self.on_timeout is None or canonical_json(value) != canonical_json(self.on_timeout.json):
+        if self.on_timeout is None or sorted_json(value) != sorted_json(self.on_timeout.json):
             return self.from_json(value)
         return cast(T, self._editor.copy(self.on_timeout.value))
 
@@ -140,17 +140,17 @@ class PydanticSpec(AnswerSpec[T]):
         return None if self.initial is None else self._editor.copy(self.initial.value)
 
     def with_initial(self, value: object) -> Self:
-        answer, original, kept = self._accepting(value, "initial")
+        answer, original, kept = self._prepare_value(value, "initial")
         form = answer.form()
         if form.is_blank(kept):
             return self
-        untouched = form.mapped(kept, {"str": _as_in_a_text_area, "file": _reject_file})
-        without_secrets = form.mapped(untouched, {"secret": lambda secret: ""})
+        untouched = form.transform(kept, {"str": _as_in_a_text_area, "file": _reject_file})
+        without_secrets = form.transform(untouched, {"secret": lambda secret: ""})
         return replace(answer, initial=ProvidedValue(value=original, json=without_secrets, untouched=untouched))
 
     def with_fallback(self, value: object) -> Self:
-        answer, original, kept = self._accepting(value, "on_timeout")
-        if answer.form().masked(kept) != kept:
+        answer, original, kept = self._prepare_value(value, "on_timeout")
+        if answer.form().mask_secrets(kept) != kept:
             raise InvalidParameter(
                 "`on_timeout` contains a secret, which would be stored in the clear. Leave `on_timeout` out, and catch "
                 "the TimeoutError."
@@ -165,7 +165,7 @@ class PydanticSpec(AnswerSpec[T]):
             raise InvalidValue(*_problems(error)) from None
         return self._editor.to_json(value)
 
-    def _validated(self, value: JsonValue) -> Any:
+    def _validate(self, value: JsonValue) -> Any:
         try:
             made = self._adapter.validate_json(json.dumps(value))
         except ValidationError as error:
@@ -176,14 +176,14 @@ class PydanticSpec(AnswerSpec[T]):
     def _is_partial(self, original: object) -> bool:
         return isinstance(original, Mapping) and self.form().kind == "object"
 
-    def _accepting(self, value: object, parameter: str) -> tuple[Self, Any, JsonValue]:
+    def _prepare_value(self, value: object, parameter: str) -> tuple[Self, Any, JsonValue]:
         """Returns a specification that accepts the author's value, a copy of the value, and the value as JSON."""
         try:
             original = self._editor.copy(value)
             if parameter == "on_timeout" or not self._is_partial(original):
                 self._adapter.validate_python(original, strict=True)
             given = self._editor.to_json(original)
-            answer = replace(self, schema=with_naive_moments(self.schema, given))
+            answer = replace(self, schema=with_naive_datetimes(self.schema, given))
             return answer, original, answer.form().parse_initial(given)
         except ValidationError as error:
             problem = _problems(error)[0]
@@ -205,7 +205,7 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
         max_characters: The maximum length of text, unless the type defines one.
     """
     name = type_name(data_type)
-    adapter, schema, generator = schema_of(as_shown(data_type), name)
+    adapter, schema, generator = schema_of(to_pydantic_type(data_type), name)
     for part in subschemas(schema):
         if part.get("type") == "string" and not {"format", "enum", "const", "maxLength"} & part.keys():
             part["maxLength"] = max_characters
@@ -217,7 +217,7 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
         schema=schema,
         needs_workflow=generator.needs_workflow,
         _adapter=adapter,
-        _editor=ValueEditor(generator.classes, generator.own_types),
+        _editor=ValueEditor(generator.classes, generator.custom_types),
     )
 
 
@@ -251,16 +251,16 @@ def _add_labels(schema: dict[str, Any], labels: object, name: str) -> None:
     if "items" in node:
         node, target = node.child(node["items"]), schema["items"]
     if target is schema and (node.get("type") == "boolean" or node.get(KIND) == "approval"):
-        target[LABELS] = _checked_labels(labels, [True, False], ["Approve", "Reject"])
+        target[LABELS] = _validate_labels(labels, [True, False], ["Approve", "Reject"])
     elif "enum" in node:
-        target[LABELS] = _checked_labels(labels, node["enum"], ChoiceType(node).labels)
+        target[LABELS] = _validate_labels(labels, node["enum"], ChoiceType(node).labels)
     else:
         raise InvalidParameter(
             f"`labels` is for `data_type=bool` and for choices (`Literal`, `Enum`), not for `{name}`. Leave it out."
         )
 
 
-def _checked_labels(labels: object, options: Sequence[Any], defaults: Sequence[str]) -> list[str]:
+def _validate_labels(labels: object, options: Sequence[Any], defaults: Sequence[str]) -> list[str]:
     if isinstance(labels, Mapping):
         named = {getattr(option, "value", option): label for option, label in labels.items()}
         unknown = [option for option in named if option not in options]
@@ -297,26 +297,26 @@ class ValueEditor:
     that nobody edited.
     """
 
-    def __init__(self, classes: Mapping[type, Fields], own_types: Mapping[type, OwnType[Any, Any]]) -> None:
+    def __init__(self, classes: Mapping[type, Fields], custom_types: Mapping[type, CustomType[Any, Any]]) -> None:
         self._classes = classes
-        self._own_types = own_types
+        self._custom_types = custom_types
 
     def to_json(self, value: Any) -> JsonValue:
         """Converts a value to JSON. Missing numbers and dates, such as `NaN`, become `null`."""
         value = as_python(value)
-        own_type = _by_class(self._own_types, value)
-        if own_type is not None:
-            return self.to_json(own_type.to_answer(value))
+        custom_type = _by_class(self._custom_types, value)
+        if custom_type is not None:
+            return self.to_json(custom_type.to_answer(value))
         if isinstance(value, RootModel):
             return self.to_json(value.root)
         fields = _by_class(self._classes, value)
         if fields is not None:
             present = ((alias, getattr(value, name, UNKNOWN)) for name, alias in fields.aliases.items())
-            return parsed_parts((each for each in present if each[1] is not UNKNOWN), self.to_json)
+            return parse_parts((each for each in present if each[1] is not UNKNOWN), self.to_json)
         if isinstance(value, Mapping):
-            return parsed_parts(((self._key(key), part) for key, part in value.items()), self.to_json)
+            return parse_parts(((self._key(key), part) for key, part in value.items()), self.to_json)
         if isinstance(value, (*_SEQUENCES, *_SETS)):
-            return parsed_items(value, self.to_json)
+            return parse_items(value, self.to_json)
         return self._scalar_to_json(value)
 
     def copy(self, value: Any) -> Any:
@@ -325,11 +325,11 @@ class ValueEditor:
         Only what forms don't show, such as private attributes, is shared with the original.
         """
         try:
-            return self.edited(value, value, value, {})
+            return self.merge(value, value, value, {})
         except RecursionError:
             raise InvalidValue("The value contains itself, or is nested too deeply.") from None
 
-    def edited(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path = (ROOT,)) -> Any:
+    def merge(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path = (ROOT,)) -> Any:
         """Copies the author's value and replaces only what a person edited.
 
         Args:
@@ -337,25 +337,25 @@ class ValueEditor:
                 `answer` differs from it, the person edited something, or the type computed something from an edit.
         """
         original = as_python(original)
-        if _by_class(self._own_types, answer) is not None:
-            return self._edited_leaf(original, baseline, answer)
+        if _by_class(self._custom_types, answer) is not None:
+            return self._merge_leaf(original, baseline, answer)
         if isinstance(original, RootModel) and isinstance(answer, RootModel):
-            root = self.edited(original.root, getattr(baseline, "root", UNKNOWN), answer.root, rows, path)
+            root = self.merge(original.root, getattr(baseline, "root", UNKNOWN), answer.root, rows, path)
             return _with_attributes(original, {"root": root})
         fields = _by_class(self._classes, answer)
         if fields is not None and (isinstance(original, Mapping) or _by_class(self._classes, original) is fields):
-            return self._edited_object(fields, original, baseline, answer, rows, path)
+            return self._merge_object(fields, original, baseline, answer, rows, path)
         if isinstance(original, Mapping) and isinstance(answer, Mapping):
-            return self._edited_map(original, baseline, answer, rows, path)
+            return self._merge_map(original, baseline, answer, rows, path)
         if isinstance(original, _SETS) and isinstance(answer, _SETS):
             known = {self._text(part): part for part in original}
             parts = original if baseline is answer else [known.get(self._text(part), part) for part in answer]
-            return _filled_like(original, [self.copy(part) for part in parts])
+            return _container_like(original, [self.copy(part) for part in parts])
         if isinstance(original, _SEQUENCES) and isinstance(as_python(answer), _SEQUENCES):
-            return self._edited_list(original, baseline, as_python(answer), rows, path)
-        return self._edited_leaf(original, baseline, answer)
+            return self._merge_list(original, baseline, as_python(answer), rows, path)
+        return self._merge_leaf(original, baseline, answer)
 
-    def _edited_leaf(self, original: Any, baseline: Any, answer: Any) -> Any:
+    def _merge_leaf(self, original: Any, baseline: Any, answer: Any) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.
         if hasattr(answer, "get_secret_value") and not answer.get_secret_value():
             return original
@@ -363,15 +363,15 @@ class ValueEditor:
         is_untouched = baseline is answer or self._text(before) == self._text(answer)
         return original if is_untouched and _is_like(original, as_python(answer)) else answer
 
-    def _edited_object(self, fields: Fields, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
+    def _merge_object(self, fields: Fields, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
         parts = {}
         for name, alias in fields.aliases.items():
             mine, part = _member(original, name, alias), getattr(answer, name, UNKNOWN)
             if mine is not UNKNOWN and part is not UNKNOWN:
-                parts[name] = self.edited(mine, getattr(baseline, name, UNKNOWN), part, rows, (*path, alias))
+                parts[name] = self.merge(mine, getattr(baseline, name, UNKNOWN), part, rows, (*path, alias))
         if not isinstance(original, type(answer)):
             return _with_attributes(answer, parts)
-        merged = _with_attributes(original, {**parts, **_computed(fields, original, baseline, answer)})
+        merged = _with_attributes(original, {**parts, **_computed_attributes(fields, original, baseline, answer)})
         if original is not answer:
             _drop_caches(merged)
         if isinstance(merged, BaseModel) and isinstance(answer, BaseModel):
@@ -382,7 +382,7 @@ class ValueEditor:
                 merged.model_extra.update(answer.model_extra)
         return merged
 
-    def _edited_map(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
+    def _merge_map(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
         keys = {self._key(key): key for key in original}
         before = {self._key(key): part for key, part in baseline.items()} if isinstance(baseline, Mapping) else {}
         parts = {}
@@ -392,11 +392,11 @@ class ValueEditor:
                 parts[key] = part
                 continue
             mine = keys[text]
-            edited = self.edited(original[mine], before.get(text, UNKNOWN), part, rows, (*path, text))
+            edited = self.merge(original[mine], before.get(text, UNKNOWN), part, rows, (*path, text))
             parts[as_python(mine) if isinstance(key, str) or _is_like(mine, key) else key] = edited
-        return _filled_like(original, parts)
+        return _container_like(original, parts)
 
-    def _edited_list(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
+    def _merge_list(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
         before = baseline
         if not isinstance(baseline, _SEQUENCES) or len(baseline) != len(original):
             before = [UNKNOWN] * len(original)
@@ -411,10 +411,10 @@ class ValueEditor:
             is_sorted = any(text in known and (row is None or texts[row] != text) for row, text in matching)
             sources = [None if row is None or (is_sorted and texts[row] != text) else row for row, text in matching]
         parts = [
-            part if row is None else self.edited(original[row], before[row], part, rows, (*path, number))
+            part if row is None else self.merge(original[row], before[row], part, rows, (*path, number))
             for number, (row, part) in enumerate(zip(sources, answer, strict=True))
         ]
-        return _filled_like(original if _is_like(original, answer) else answer, parts)
+        return _container_like(original if _is_like(original, answer) else answer, parts)
 
     def _scalar_to_json(self, value: Any) -> JsonValue:
         if isinstance(value, float):
@@ -440,7 +440,7 @@ class ValueEditor:
     def _text(self, value: Any) -> str:
         """Returns a text that is equal for values that look the same in a form."""
         try:
-            return canonical_json(self.to_json(value))
+            return sorted_json(self.to_json(value))
         except ValueError:
             return f"{type(value).__name__} {id(value)}"
 
@@ -491,7 +491,7 @@ def _state(value: Any) -> dict[str, Any]:
     return {**held, **getattr(value, "__dict__", {}), **(getattr(value, "__pydantic_private__", None) or {})}
 
 
-def _computed(fields: Fields, original: Any, baseline: Any, answer: Any) -> dict[str, Any]:
+def _computed_attributes(fields: Fields, original: Any, baseline: Any, answer: Any) -> dict[str, Any]:
     """Returns attributes that the class computes from its input, such as a total, with their values after the edit.
 
     An attribute counts as computed if the class reproduces the author's value, but computes another one for the
@@ -515,7 +515,7 @@ def _equal(one: Any, other: Any) -> bool:
         return False
 
 
-def _filled_like(original: Any, parts: Any) -> Any:
+def _container_like(original: Any, parts: Any) -> Any:
     """Returns a container of the same type with other content."""
     if isinstance(original, tuple):
         return original._make(parts) if hasattr(original, "_make") else type(original)(parts)
@@ -536,7 +536,7 @@ def _drop_caches(value: Any) -> None:
         del held[name]
 
 
-def inferred_type(value: object) -> Any:
+def infer_type(value: object) -> Any:
     """Infers the type of a value, including its parts where JSON would lose their type, such as dates in a `dict`."""
     value = as_python(value)
     if not _is_json(value):

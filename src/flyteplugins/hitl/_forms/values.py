@@ -121,7 +121,7 @@ class ValidationProblems:
             raise InvalidValue(*self._found[:MAX_PROBLEMS]) from None
 
 
-def parsed_parts(parts: Iterable[tuple[StepT, T]], parse: Callable[[T], ParsedT]) -> dict[StepT, ParsedT]:
+def parse_parts(parts: Iterable[tuple[StepT, T]], parse: Callable[[T], ParsedT]) -> dict[StepT, ParsedT]:
     """Parses each part of a value, and reports the errors of all of them at once."""
     problems = ValidationProblems()
     parsed: dict[StepT, ParsedT] = {}
@@ -132,20 +132,20 @@ def parsed_parts(parts: Iterable[tuple[StepT, T]], parse: Callable[[T], ParsedT]
     return parsed
 
 
-def parsed_items(items: Iterable[T], parse: Callable[[T], ParsedT]) -> list[ParsedT]:
-    return list(parsed_parts(enumerate(items), parse).values())
+def parse_items(items: Iterable[T], parse: Callable[[T], ParsedT]) -> list[ParsedT]:
+    return list(parse_parts(enumerate(items), parse).values())
 
 
-def _escaped(step: str | int) -> str:
+def _escape(step: str | int) -> str:
     return str(step).replace("~", "~0").replace(".", "~1")
 
 
 def format_path(path: Iterable[str | int]) -> str:
     """Formats a path as in error messages, such as `items.0.price`. Dots in a key become `~1`, tildes `~0`."""
-    return ".".join(map(_escaped, path))
+    return ".".join(map(_escape, path))
 
 
-def canonical_json(value: object) -> str:
+def sorted_json(value: object) -> str:
     """Serializes JSON with sorted keys, so that two values are equal exactly when their texts are."""
     return json.dumps(value, sort_keys=True)
 
@@ -161,7 +161,7 @@ def describe(value: object) -> str:
     return quoted(value) if isinstance(value, str) else short_repr(value)
 
 
-def kind_in_words(value: object) -> str:
+def describe_kind(value: object) -> str:
     """Describes only the kind of a JSON value, for messages where the value may contain a secret."""
     if isinstance(value, str):
         return "Text"
@@ -279,7 +279,7 @@ class FormEntries:
 
 
 def nested_name(name: str, step: str | int) -> str:
-    return f"{name}.{_escaped(step)}"
+    return f"{name}.{_escape(step)}"
 
 
 def path_of(name: str) -> Path:

@@ -11,8 +11,7 @@ import obstore
 
 from .._concurrency import in_daemon_thread, in_thread
 from ..errors import DamagedRecord
-from .local_folder import LocalFolder
-from .objects import ERRORS
+from .objects import ERRORS, LocalFolder
 from .store import Store
 
 CHUNK_BYTES = 256 * 1024
@@ -38,7 +37,7 @@ class LargeObjects:
     def __init__(self, store: Store) -> None:
         self._backend = store.backend
 
-    async def keep(self, path: str, chunks: Iterable[bytes], size: int) -> None:
+    async def put(self, path: str, chunks: Iterable[bytes], size: int) -> None:
         """Writes an object unless one of this size exists. Use it for a path that can only have one content.
 
         It is safe to repeat, and nobody sees the object before it is complete.
@@ -100,32 +99,32 @@ class LargeObjects:
                     self._backend.bulk, path, start=position, end=min(position + CHUNK_BYTES, end)
                 )
             except FileNotFoundError:
-                raise self._gone(path) from None
+                raise self._missing_error(path) from None
             except ERRORS as error:
                 raise self._backend.unavailable("read", path, error) from None
             yield bytes(chunk)
 
-    async def whole(self, path: str, limit: int) -> bytes:
+    async def read(self, path: str, limit: int) -> bytes:
         """Reads an object of at most `limit` bytes."""
 
         async def read() -> bytes:
             try:
                 found = await obstore.get_async(self._backend.store, path)
             except FileNotFoundError:
-                raise self._gone(path) from None
+                raise self._missing_error(path) from None
             if found.meta["size"] > limit:
                 raise DamagedRecord(
-                    f"{self._backend.shown(path)} has {found.meta['size']:,} bytes. The limit is {limit:,}. "
+                    f"{self._backend.display_path(path)} has {found.meta['size']:,} bytes. The limit is {limit:,}. "
                     "Another program wrote it. Ask again to continue."
                 )
             return bytes(await found.bytes_async())
 
-        return await self._backend.retried(read, "read", path)
+        return await self._backend.retry(read, "read", path)
 
-    def _gone(self, path: str) -> DamagedRecord:
+    def _missing_error(self, path: str) -> DamagedRecord:
         return DamagedRecord(
-            f"{self._backend.shown(path)} is missing. A person or a lifecycle rule may have deleted it. Restore it, or "
-            "ask again."
+            f"{self._backend.display_path(path)} is missing. A person or a lifecycle rule may have deleted it. Restore "
+            "it, or ask again."
         )
 
 
@@ -157,7 +156,7 @@ class Blobs:
     def __init__(self, store: Store) -> None:
         self._objects = LargeObjects(store)
 
-    async def keep(self, content: Path | bytes) -> tuple[str, int]:
+    async def put(self, content: Path | bytes) -> tuple[str, int]:
         """Stores the content of a file, or some bytes, and returns their hash and size.
 
         Raises:
@@ -165,16 +164,16 @@ class Blobs:
             ChangedWhileRead: Something writes to the file.
         """
         digest, size = await in_thread(_measure, content)
-        await self._objects.keep(_path(digest), _verified_chunks(content, digest), size)
+        await self._objects.put(_path(digest), _verified_chunks(content, digest), size)
         return digest, size
 
-    def parts(self, digest: str, start: int, end: int) -> AsyncIterator[bytes]:
+    def stream(self, digest: str, start: int, end: int) -> AsyncIterator[bytes]:
         """Reads the bytes from `start` up to but not including `end`, in chunks."""
         return self._objects.stream(_path(digest), start, end)
 
-    async def whole(self, digest: str, limit: int) -> bytes:
+    async def read(self, digest: str, limit: int) -> bytes:
         """Reads a blob of at most `limit` bytes."""
-        content = await self._objects.whole(_path(digest), limit)
+        content = await self._objects.read(_path(digest), limit)
         if hashlib.sha256(content).hexdigest() != digest:
             raise DamagedRecord(f"{_path(digest)} was changed by another program. Delete it, and ask again.")
         return content

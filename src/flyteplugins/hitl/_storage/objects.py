@@ -9,9 +9,12 @@ import errno
 import math
 import os
 import re
+import secrets
 import shutil
+import sys
 import tempfile
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+import threading
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache, partial
@@ -29,13 +32,15 @@ from obstore.exceptions import (
 )
 from obstore.store import HTTPStore, LocalStore, MemoryStore, from_url
 
-from .._concurrency import check_obstore, in_daemon_thread, jitter, within
+from .._concurrency import check_obstore, in_daemon_thread, jitter, with_timeout
 from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable
-from .local_folder import LocalFolder
 
 if TYPE_CHECKING:
     from obstore import ObjectMeta
     from obstore.store import ClientConfig, ObjectStore, RetryConfig
+
+if sys.platform == "darwin":
+    from fcntl import F_FULLFSYNC, fcntl
 
 T = TypeVar("T")
 Mode = Literal["create", "overwrite"]
@@ -65,7 +70,7 @@ _PERMANENT_ERRORS = (PermissionDeniedError, UnauthenticatedError, OSError)
 _SET_STORE = (
     "Set FLYTE_HITL_STORE to a folder, or to a URL such as s3://bucket/hitl, az://container/hitl or gs://bucket/hitl."
 )
-_PASSING_DISK_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.ESTALE, errno.EMFILE, errno.ENFILE)
+_TRANSIENT_DISK_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.ESTALE, errno.EMFILE, errno.ENFILE)
 """Someone may free space, or the disk may come back. A missing permission won't fix itself."""
 
 
@@ -137,7 +142,7 @@ class Backend:
             )
             write = partial(in_daemon_thread, write_file)
         if mode == "overwrite":
-            await self.retried(write, "write", path)
+            await self.retry(write, "write", path)
             return
         _check_path(path)
         await check_obstore()
@@ -158,12 +163,13 @@ class Backend:
             except FileNotFoundError:
                 return None
 
-        content = await self.retried(read, "read", path)
+        content = await self.retry(read, "read", path)
         if self.folder is None:
             return content
         if content is None and await in_daemon_thread(self.folder.is_folder, path):
             raise DamagedRecord(
-                f"{self.shown(path)} is a folder, but should be a file. Move it elsewhere to continue without it."
+                f"{self.display_path(path)} is a folder, but should be a file. "
+                "Move it elsewhere to continue without it."
             )
         if content is not None and self.folder.may_be_lost(path):
             await self.confirm(path)
@@ -172,7 +178,7 @@ class Backend:
     async def confirm(self, path: str) -> None:
         """Makes an existing object durable. Only a local folder needs it; see `LocalFolder.confirm`."""
         if self.folder is not None:
-            await self.retried(partial(in_daemon_thread, self.folder.confirm, path), "write", path)
+            await self.retry(partial(in_daemon_thread, self.folder.confirm, path), "write", path)
 
     async def head(self, path: str) -> ObjectMeta | None:
         async def read() -> ObjectMeta | None:
@@ -181,9 +187,9 @@ class Backend:
             except FileNotFoundError:
                 return None
 
-        return await self.retried(read, "read", path)
+        return await self.retry(read, "read", path)
 
-    async def listed(self, folder: str, after: str = "") -> AsyncGenerator[ObjectMeta, None]:
+    async def list_objects(self, folder: str, after: str = "") -> AsyncGenerator[ObjectMeta, None]:
         """Lists the objects below a folder in the order of their paths, starting after the path `after`.
 
         If a reply is cut off, the listing continues after the last path it has seen.
@@ -201,7 +207,7 @@ class Backend:
                 raise
 
         unsorted: dict[str, ObjectMeta] = {}
-        while (page := await self.retried(next_page, "list", folder)) is not None:
+        while (page := await self.retry(next_page, "list", folder)) is not None:
             # Azure ignores the offset.
             entries = [entry for entry in page if entry["path"] > after]
             if self.folder is not None:
@@ -218,9 +224,9 @@ class Backend:
             with contextlib.suppress(FileNotFoundError):
                 await obstore.delete_async(self.store, path)
 
-        await self.retried(delete, "delete", path)
+        await self.retry(delete, "delete", path)
 
-    async def retried(self, call: Callable[[], Awaitable[T]], verb: str, path: str) -> T:
+    async def retry(self, call: Callable[[], Awaitable[T]], verb: str, path: str) -> T:
         """Makes a call that is safe to repeat, and repeats it for a few seconds if it fails."""
         _check_path(path)
         await check_obstore()
@@ -239,14 +245,14 @@ class Backend:
             raise self.unavailable(verb, path, last_error)
 
         try:
-            return await within(CALL_SECONDS, tries())
+            return await with_timeout(CALL_SECONDS, tries())
         except asyncio.TimeoutError:
             raise self.unavailable(verb, path, last_error) from None
 
-    async def bounded(self, call: Awaitable[T], verb: str, path: str) -> T:
+    async def with_timeout(self, call: Awaitable[T], verb: str, path: str) -> T:
         """Awaits a call with the standard timeout."""
         try:
-            return await within(CALL_SECONDS, call)
+            return await with_timeout(CALL_SECONDS, call)
         except asyncio.TimeoutError:
             raise self.unavailable(verb, path, None) from None
 
@@ -258,11 +264,11 @@ class Backend:
         else:
             problem = _explain(error).replace(path, _without_capability(path))
             cause = _cause_of(error)
-            if self.folder is not None and _errno_of(error) not in _PASSING_DISK_ERRORS:
+            if self.folder is not None and _errno_of(error) not in _TRANSIENT_DISK_ERRORS:
                 retry_for_seconds = 0.0
             elif cause is not None:
                 retry_for_seconds = cause.retry_for_seconds
-        return StoreUnavailable(f"The store could not {verb} {self.shown(path)}: {problem}", retry_for_seconds)
+        return StoreUnavailable(f"The store could not {verb} {self.display_path(path)}: {problem}", retry_for_seconds)
 
     def url_of(self, path: str) -> str:
         """Where other programs find an object: a URL for fsspec, or a path on this machine."""
@@ -272,7 +278,7 @@ class Backend:
         url = f"{self.url.rstrip('/')}/{path}"
         return f"abfs{url[2:]}" if url.startswith("az://") else url
 
-    def shown(self, path: str) -> str:
+    def display_path(self, path: str) -> str:
         """A path for messages."""
         return f"{self.url.rstrip('/')}/{_without_capability(path)}"
 
@@ -381,7 +387,7 @@ _ADDRESS = "the address of the store (FLYTE_HITL_STORE, if set)"
 _SERVER = f"{_ADDRESS} and of its server, such as AWS_ENDPOINT_URL"
 _TRY_AGAIN = f"Nothing was lost. Try again in a moment. If it still fails, check that the store is up, and {_SERVER}."
 _FIX_DISK = "Nothing was lost. Set FLYTE_HITL_STORE to a writable folder on a disk with free space."
-_FIX_RIGHTS = (
+_FIX_PERMISSIONS = (
     "Nothing was lost. Give this process credentials that can read, create and list objects in the store, or "
     f"correct {_ADDRESS}."
 )
@@ -420,7 +426,7 @@ _CAUSES = (
     _Cause(
         r"token request|/latest/api/token|/metadata/identity/oauth2/token",
         "no credentials were found",
-        _FIX_RIGHTS,
+        _FIX_PERMISSIONS,
         _NO_CREDENTIALS_SECONDS,
     ),
     _Cause(
@@ -429,8 +435,8 @@ _CAUSES = (
         f"Nothing was lost. Set AWS_REGION to the region of the bucket, such as eu-west-1, or correct {_ADDRESS}.",
         _REFUSED_SECONDS,
     ),
-    _Cause(r"ExpiredToken", "the credentials of this process have expired", _FIX_RIGHTS, _REFUSED_SECONDS),
-    _Cause(r"status code: 40[13]", "this process doesn't have permission", _FIX_RIGHTS, _REFUSED_SECONDS),
+    _Cause(r"ExpiredToken", "the credentials of this process have expired", _FIX_PERMISSIONS, _REFUSED_SECONDS),
+    _Cause(r"status code: 40[13]", "this process doesn't have permission", _FIX_PERMISSIONS, _REFUSED_SECONDS),
     _Cause(r"failed to lookup address", "its server's host name can't be resolved"),
     _Cause(r"ConnectionRefused", "its server refused the connection"),
     _Cause(r"InvalidCertificate", "the certificate of its server is not trusted", _FIX_TLS, _REFUSED_SECONDS),
@@ -483,3 +489,220 @@ def _first_line(error: Exception) -> str:
     line = (str(error).splitlines() or [type(error).__name__])[0]
     shown = " ".join(word.partition("?")[0] if "://" in word else word for word in line.split())
     return shown if shown.endswith((".", "!", "?")) else shown + "."
+
+
+# Local folders
+#
+# Durable writes to a store in a local folder. obstore reads and lists the folder, but never calls `fsync`.
+#
+# A file is written under a temporary name, synced, and only then given its final name, so a file with a final name is
+# always complete. The order matters: Linux reports a failed `fsync` only once, and the lost content can still be read
+# from memory afterwards.
+
+_NO_LINKS = (errno.EPERM, errno.ENOSYS, errno.EOPNOTSUPP)
+"""Errors from file systems without hard links, such as FAT."""
+
+_NO_FULL_SYNC = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
+
+_NO_FOLDER_SYNC = (errno.EACCES, errno.EINVAL, errno.EBADF)
+"""Errors from systems that can't sync a folder, such as Windows, and from parents that others own."""
+
+
+class LocalFolder:
+    """The root folder of a store.
+
+    Args:
+        fsync: Whether writes wait for the disk. Without it, a power loss can delete the last few.
+    """
+
+    def __init__(self, root: Path, *, fsync: bool = True) -> None:
+        self.root = root
+        self.fsync = fsync
+        self._mode = 0o700
+        self._oldest_parent = root.parent
+        self._synced_folders: set[Path] = set()
+        self._unsynced_names: set[str] = set()
+
+    def make(self) -> None:
+        """Creates the folder if it is missing. Only its owner can read it, because it holds the signing key."""
+        self._oldest_parent = next(parent for parent in self.root.parents if parent.exists())
+        self.root.parent.mkdir(parents=True, exist_ok=True)
+        self.root.mkdir(mode=0o700, exist_ok=True)
+        # A folder that others can write to is shared on purpose. In any other, only the owner can read the files.
+        self._mode = 0o777 if self.root.stat().st_mode & 0o022 else 0o700
+
+    def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:
+        """Writes a file. See `publish` for the parameters and errors."""
+        file = self.new_file(path)
+        try:
+            for chunk in chunks:
+                file.write(chunk)
+            self.publish(file, path, overwrite=overwrite, is_durable=is_durable)
+        finally:
+            file.remove()
+
+    def new_file(self, path: str) -> TemporaryFile:
+        """Returns a file that is hidden until `publish` gives it its name."""
+        return TemporaryFile(_temporary_name(self.root / path), self._mode)
+
+    def publish(self, file: TemporaryFile, path: str, *, overwrite: bool = False, is_durable: bool = True) -> None:
+        """Gives a complete file its name.
+
+        Args:
+            is_durable: Whether the file must survive a power loss.
+
+        Raises:
+            FileExistsError: The path is taken, and `overwrite` is false.
+            OSError: The write failed. The file may exist anyway, if only its name couldn't be synced.
+        """
+        target, syncs = self.root / path, is_durable and self.fsync
+        file.finish(sync=syncs)
+        if syncs:
+            self._unsynced_names.add(path)
+        if overwrite:
+            os.replace(file.name, target)
+        else:
+            _link(file.name, target)
+        if syncs:
+            self._sync_names(target.parent)
+            self._unsynced_names.discard(path)
+
+    def may_be_lost(self, path: str) -> bool:
+        """Whether a power loss may delete an existing file, as far as this process knows. See `confirm`."""
+        return path in self._unsynced_names
+
+    def confirm(self, path: str) -> None:
+        """Makes an existing file durable: its writer may have been killed right after naming it."""
+        if self.fsync:
+            file = self.root / path
+            _sync_path(file)
+            # After a failed sync, a folder may count as clean. Another name in it gives the disk something to write.
+            other_name = _temporary_name(file)
+            os.link(file, other_name)
+            try:
+                self._sync_names(file.parent)
+            finally:
+                _remove(other_name)
+        self._unsynced_names.discard(path)
+
+    def is_folder(self, path: str) -> bool:
+        return (self.root / path).is_dir()
+
+    def _sync_names(self, folder: Path) -> None:
+        """Makes the names in a folder durable, and on first use also syncs its parents."""
+        _sync_folder(folder)
+        if folder not in self._synced_folders:
+            for parent in folder.parents:
+                if parent.is_relative_to(self._oldest_parent):
+                    _sync_folder(parent)
+            self._synced_folders.add(folder)
+
+
+class TemporaryFile:
+    """A file under a name that listings hide. Each call may come from another thread.
+
+    Args:
+        mode: The permissions of its folder if it is missing. The file gets the same permissions, but can't be executed.
+    """
+
+    def __init__(self, name: Path, mode: int) -> None:
+        self.name = name
+        self._mode = mode
+        self._descriptor: int | None = None
+        self._is_finished = False
+        # A canceled upload is removed while another thread may still be writing.
+        self._lock = threading.Lock()
+
+    def write(self, chunk: bytes) -> None:
+        with self._lock:
+            descriptor = self._open()
+            rest = memoryview(chunk)
+            while rest:
+                rest = rest[os.write(descriptor, rest) :]
+
+    def finish(self, *, sync: bool) -> None:
+        """Closes the file, after flushing it to disk if `sync` is true.
+
+        Raises:
+            OSError: The write failed. Don't retry with the same file: the next call may succeed although data is lost.
+        """
+        with self._lock:
+            descriptor = self._open()
+            try:
+                if sync:
+                    _sync(descriptor)
+            finally:
+                self._close()
+
+    def remove(self) -> None:
+        """Removes the temporary name. A published file stays."""
+        with self._lock:
+            self._close()
+            _remove(self.name)
+
+    def _open(self) -> int:
+        if self._is_finished:
+            raise ValueError(f"{self.name} is closed")
+        if self._descriptor is None:
+            self._descriptor = _open_new(self.name, self._mode)
+        return self._descriptor
+
+    def _close(self) -> None:
+        descriptor, self._descriptor, self._is_finished = self._descriptor, None, True
+        if descriptor is not None:
+            os.close(descriptor)
+
+
+def _temporary_name(file: Path) -> Path:
+    """A name like those of obstore's own temporary files, which its listings hide."""
+    return file.with_name(f"{file.name}#{secrets.randbits(63)}")
+
+
+def _open_new(file: Path, mode: int) -> int:
+    # `mkdir(parents=True)` would create the parents with the default mode.
+    for folder in reversed([parent for parent in file.parents if not parent.exists()]):
+        folder.mkdir(mode=mode, exist_ok=True)
+    return os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0), mode & 0o666)
+
+
+def _link(file: Path, name: Path) -> None:
+    try:
+        os.link(file, name)
+    except OSError as error:
+        if error.errno in _NO_LINKS:
+            raise OSError(error.errno, f"The file system of {name} has no hard links, or forbids them") from None
+        raise
+
+
+def _remove(file: Path) -> None:
+    # A leftover is hidden and harmless.
+    with contextlib.suppress(OSError):
+        file.unlink()
+
+
+def _sync_folder(folder: Path) -> None:
+    try:
+        _sync_path(folder)
+    except OSError as error:
+        if error.errno not in _NO_FOLDER_SYNC:
+            raise
+
+
+def _sync_path(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        _sync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _sync(descriptor: int) -> None:
+    if sys.platform == "darwin":
+        # Here `fsync` leaves the data in the drive's own cache.
+        try:
+            fcntl(descriptor, F_FULLFSYNC)
+            return
+        except OSError as error:
+            if error.errno not in _NO_FULL_SYNC:
+                raise
+    os.fsync(descriptor)

@@ -367,7 +367,7 @@ class Delivery(RequestRecord):
     attempted_at: UtcDatetime
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         if self.kind == "on_asked":
             return f"The on_asked function failed. {self.error}" if self.error else "The on_asked function ran"
         return f"{self.service} {self.kind} " + (f"failed. {self.error}" if self.error else "sent")
@@ -432,7 +432,7 @@ class Endpoint(Record):
     port: int = Field(ge=1, le=65535)
 
 
-class Uploaded(RequestRecord):
+class UploadRecord(RequestRecord):
     """A file uploaded to answer one request. It is written after the content: without it, there is no upload."""
 
     upload_id: NonEmpty

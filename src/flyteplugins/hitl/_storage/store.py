@@ -86,7 +86,7 @@ class Store:
         Raises:
             StoreUnavailable: The store could not be reached, or it is unknown whether the write succeeded.
         """
-        return await self.backend.bounded(self._create(path, record), "write", path)
+        return await self.backend.with_timeout(self._create(path, record), "write", path)
 
     async def _create(self, path: str, record: RecordT) -> tuple[RecordT, bool]:
         content = record.to_bytes()
@@ -115,7 +115,7 @@ class Store:
         content = await self.backend.get(path)
         if content is None:
             return None
-        shown = self.backend.shown(path)
+        shown = self.backend.display_path(path)
         record = kind.from_bytes(content, shown)
         if not record.belongs_at(path):
             raise DamagedRecord(
@@ -141,7 +141,7 @@ class Store:
 
     async def paths(self, folder: str, after: str = "") -> AsyncGenerator[str, None]:
         """Lists the paths below a folder in order, starting after a path. It lists a bucket only as far as you read."""
-        async with contextlib.aclosing(self.backend.listed(folder, after)) as entries:
+        async with contextlib.aclosing(self.backend.list_objects(folder, after)) as entries:
             async for entry in entries:
                 yield entry["path"]
 
@@ -156,9 +156,10 @@ class Store:
             earlier = await self.read(_CHECK_PATH, StoreCheck)
         except DamagedRecord:
             raise DamagedRecord(
-                f"{self.backend.shown(_CHECK_PATH)} isn't valid. If there is no such object, this address belongs to "
-                "something other than an object store: check FLYTE_HITL_STORE and the address of the store's server, "
-                "such as AWS_ENDPOINT_URL. If there is one, delete it, and this package will write it again."
+                f"{self.backend.display_path(_CHECK_PATH)} isn't valid. If there is no such object, this address "
+                "belongs to something other than an object store: check FLYTE_HITL_STORE and the address of the "
+                "store's server, such as AWS_ENDPOINT_URL. If there is one, delete it, "
+                "and this package will write it again."
             ) from None
         if earlier is None:
             await self.probe()
@@ -185,7 +186,7 @@ class Store:
 
     async def probe(self) -> None:
         """Tests whether the store lets only one writer create an object. It leaves nothing behind."""
-        await self.backend.bounded(self._probe(), "write", _CHECK_PATH)
+        await self.backend.with_timeout(self._probe(), "write", _CHECK_PATH)
 
     async def _probe(self) -> None:
         path = f"checks/probe-{secrets.token_hex(8)}"

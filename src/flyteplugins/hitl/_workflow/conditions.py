@@ -20,7 +20,7 @@ from typing import Any, TypeVar
 from flyte.models import ActionID
 
 from .._concurrency import in_thread
-from .._events.answers import Check, Submission, reasons_in_words
+from .._events.answers import Check, Submission, format_errors
 from .._events.links import Credentials, FormLink
 from .._events.service import Service
 from .._events.waiter import LONGEST_INTERVAL, Waiter, backoff
@@ -29,7 +29,7 @@ from .._forms.choices import has_plain_labels
 from .._forms.form import Form
 from .._settings import Settings
 from .._storage.records import Request, Response
-from .._text import clean, clean_line, clipped
+from .._text import clean, clean_line, truncate
 from .._types import Channel
 from ..errors import DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
 from .terminal import parse_text
@@ -93,7 +93,7 @@ class Conditions:
         for number in range(1, 1000):  # The name of an action has at most 30 characters.
             action = f"{request.request_id}-{number}"
             async with self._creating:
-                phase = await self._retried(partial(self._find_or_create, action, link, reasons))
+                phase = await self._retry(partial(self._find_or_create, action, link, reasons))
             if phase == "open":
                 phase = await self._follower(action)
                 if phase == "aborted":
@@ -101,7 +101,7 @@ class Conditions:
             if phase is None:
                 return
             if phase == "signaled":
-                reasons = await self._retried(partial(self._submit, action, link))
+                reasons = await self._retry(partial(self._submit, action, link))
                 if not reasons:
                     return
 
@@ -142,11 +142,11 @@ class Conditions:
             result = await self._service.answer(request, Credentials(token=link.token), submission)
             while isinstance(result, Check) and not await self._service.response(request):
                 if result.errors:
-                    return reasons_in_words(result.errors)
+                    return format_errors(result.errors)
                 await asyncio.sleep(next(pauses))
                 result = await self._service.pending_answers(request).check(result.number) or result
         except InvalidAnswer as error:
-            return reasons_in_words(error.errors)
+            return format_errors(error.errors)
         except RequestClosed:
             logger.warning("An answer to “%s” in Flyte came too late, so it doesn't count.", request.question.name)
         return ()
@@ -183,7 +183,7 @@ class Conditions:
 
     def _follower(self, action: str) -> asyncio.Task[Phase | None]:
         if action not in self._followers:
-            self._followers[action] = self._start(self._retried(partial(self._follow, action)))
+            self._followers[action] = self._start(self._retry(partial(self._follow, action)))
         return self._followers[action]
 
     async def _follow(self, action: str) -> Phase | None:
@@ -214,7 +214,7 @@ class Conditions:
         elif response.status == "completed":  # At the deadline, Flyte's own timeout closes the condition.
             kind, value = _kind(form), True if form.takes_secrets else response.value
             if kind == "str":
-                value = clipped(clean(await in_thread(form.text, value)), 1000)
+                value = truncate(clean(await in_thread(form.text, value)), 1000)
             if isinstance(value, int) and not -(2**63) <= value < 2**63:
                 await self._flyte.abort(action, "The question was answered with a number that is too large for Flyte.")
             else:
@@ -235,7 +235,7 @@ class Conditions:
         task.add_done_callback(self._work.discard)
         return task
 
-    async def _retried(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def _retry(self, call: Callable[[], Awaitable[T]]) -> T:
         failures = 0
         while True:
             try:
@@ -302,8 +302,8 @@ def _prompt(link: FormLink, reasons: Sequence[str]) -> str:
         how = f"or answer here. {form.field(form.blank()).hint}"
     else:
         how = f"or answer here: {form.outline()}"
-    lines = [f"**The last answer wasn't accepted.** {_escaped(' '.join(reasons))}"] if reasons else []
-    lines.append(f"[Open the form]({link.form_url}) {_escaped(how)}")
+    lines = [f"**The last answer wasn't accepted.** {_escape(' '.join(reasons))}"] if reasons else []
+    lines.append(f"[Open the form]({link.form_url}) {_escape(how)}")
     if question.show:
         lines.append("Look at the attachments in the form first.")
     if form.kind == "tool_call":
@@ -316,5 +316,5 @@ def _prompt(link: FormLink, reasons: Sequence[str]) -> str:
     return text if len(text) <= MAX_PROMPT_CHARACTERS else text[: MAX_PROMPT_CHARACTERS - len(rest)] + rest
 
 
-def _escaped(text: str) -> str:
+def _escape(text: str) -> str:
     return re.sub(r"[\\`*_\[\]<>&~]", r"\\\g<0>", clean_line(text, 600))

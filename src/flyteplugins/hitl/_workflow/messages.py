@@ -31,7 +31,7 @@ _LOOKALIKES = str.maketrans("<>[]`*\\", "＜＞()'∗⧵")
 _MARKUP = re.compile(r"[@|~]|&(?=#?\w+;)")
 
 
-def _inert(text: str, limit: int) -> str:
+def _sanitize(text: str, limit: int) -> str:
     """Puts text on one line, and breaks its mentions, tags and links with invisible spaces and similar characters.
 
     Escaping isn't enough: Discord and Mattermost find `@everyone` and Markdown even in plain text.
@@ -40,7 +40,7 @@ def _inert(text: str, limit: int) -> str:
 
 
 def _prompt(link: FormLink, limit: int) -> str:
-    return _inert(html.unescape(re.sub("<[^>]*>", "", render_markdown(link.request.question.prompt))), limit)
+    return _sanitize(html.unescape(re.sub("<[^>]*>", "", render_markdown(link.request.question.prompt))), limit)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,7 +53,7 @@ class Notification:
 
     @property
     def title(self) -> str:
-        name = _inert(self.links[0].request.question.name, 80)
+        name = _sanitize(self.links[0].request.question.name, 80)
         subject = f"{len(self.links):,} questions are" if self.inbox_url else f"“{name}” is"
         return f"{'Reminder: ' if self.is_reminder else ''}{subject} waiting for an answer"
 
@@ -75,7 +75,7 @@ class Notification:
             yield f"“{_prompt(first, characters)}”", None
             choices = Form(first.request.question.answer_schema).choices()
             for number, choice in enumerate(choices if len(choices) <= max_links else (), 1):
-                yield _inert(choice.label, 60), f"{first.form_url}&choice={number}"
+                yield _sanitize(choice.label, 60), f"{first.form_url}&choice={number}"
             yield "Open the form", first.form_url
         deadline = min((link.request.deadline for link in self.links if link.request.deadline), default=None)
         label = "First deadline" if self.inbox_url else "Deadline"

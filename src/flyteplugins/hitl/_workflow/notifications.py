@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import flyte
 
-from .._concurrency import Once, background, gather_some, in_daemon_thread, within
+from .._concurrency import Once, background, gather_limited, in_daemon_thread, with_timeout
 from .._events.deliveries import create_message_scope, delivery_path, read_delivery
 from .._events.links import FormLink
 from .._events.service import Service
@@ -59,14 +59,14 @@ class Address:
     missing: str = ""
 
 
-def checked_addresses(notify: object) -> list[Address]:
+def parse_addresses(notify: object) -> list[Address]:
     if notify is None:
         default = Settings.from_environment().notify
         notify = () if default is None else default.get_secret_value()
     if isinstance(notify, (list, tuple)) and None not in notify:
-        return [address for each in notify for address in checked_addresses(each)]
+        return [address for each in notify for address in parse_addresses(each)]
     if isinstance(notify, flyte.Secret) and notify.as_env_var:
-        return checked_addresses(os.environ.get(notify.as_env_var, "")) or [Address(missing=notify.as_env_var)]
+        return parse_addresses(os.environ.get(notify.as_env_var, "")) or [Address(missing=notify.as_env_var)]
     if isinstance(notify, str):
         return [Address(url) for url in re.split(r"[\s,]+(?=\w+://)", notify.strip()) if url]
     raise InvalidParameter(
@@ -84,7 +84,7 @@ class Notifier:
         # Both by request ID. A task that is retried in this process asks its questions again.
         self._deliveries: dict[str, dict[Address, Future[None]]] = {}
         self._calls: dict[str, asyncio.Task[None]] = {}
-        service.outcome_listeners.append(self._closed)
+        service.outcome_listeners.append(self._on_closed)
 
     def notify(self, link: FormLink, addresses: Sequence[Address], remind_after: float | None) -> None:
         for address in addresses:
@@ -94,7 +94,7 @@ class Notifier:
             if address not in running:
                 running[address] = background.submit(partial(recipient.notify, link, remind_after))
 
-    def _closed(self, response: Response) -> None:
+    def _on_closed(self, response: Response) -> None:
         for delivery in tuple(self._deliveries.pop(response.request_id, {}).values()):
             delivery.cancel()
 
@@ -169,7 +169,7 @@ class _Recipient:
         last = None
         reached: list[object] = []
         for failures in itertools.count(1):
-            are_due = await gather_some(self._is_due(link.request, recipient, kind) for link in links)
+            are_due = await gather_limited(self._is_due(link.request, recipient, kind) for link in links)
             links = list(itertools.compress(links, are_due))
             if not links:
                 return
@@ -180,7 +180,7 @@ class _Recipient:
                     logger.warning(
                         "Can't send a %s about “%s” (%s). %s", kind, name, result.service, result.error + retry
                     )
-                await gather_some(_record(self._service, link.request, recipient, kind, result) for link in links)
+                await gather_limited(_record(self._service, link.request, recipient, kind, result) for link in links)
             if not result.is_temporary:
                 return
             last = result
@@ -189,7 +189,7 @@ class _Recipient:
     async def _is_due(self, request: Request, recipient: str, kind: DeliveryKind) -> bool:
         """Whether a question is still open, and no other process has sent it in the meantime."""
         try:
-            if await _retried(partial(self._service.response, request)) is not None:
+            if await _retry(partial(self._service.response, request)) is not None:
                 return False
         except DamagedRecord:
             return False  # `wait` reports it. The other questions of the message still go out.
@@ -202,17 +202,17 @@ class _Recipient:
         links.sort(key=lambda link: link.request.created_at)
         inbox_url = None
         if len(links) > 1:
-            scope = await _retried(partial(create_message_scope, self._service.store, [each.request for each in links]))
+            scope = await _retry(partial(create_message_scope, self._service.store, [each.request for each in links]))
             inbox_url = replace(links[0], inbox_key=(await self._service.links()).inbox_key(scope)).inbox_url
         notification = Notification(links=links, inbox_url=inbox_url, is_reminder=kind == "reminder")
         try:
-            return await within(_SEND_SECONDS, in_daemon_thread(send, self._address.url, notification, reached))
+            return await with_timeout(_SEND_SECONDS, in_daemon_thread(send, self._address.url, notification, reached))
         except asyncio.TimeoutError:
             return SendResult(error="The server didn't reply in time.", is_temporary=True)
 
 
 async def _sent_at(service: Service, request: Request, recipient: str, kind: DeliveryKind) -> datetime | None:
-    delivery = await _retried(partial(read_delivery, service.store, delivery_path(request, recipient, kind)))
+    delivery = await _retry(partial(read_delivery, service.store, delivery_path(request, recipient, kind)))
     return None if delivery is None or delivery.error else delivery.attempted_at
 
 
@@ -225,10 +225,10 @@ async def _record(service: Service, request: Request, recipient: str, kind: Deli
         error=result.error,
         attempted_at=service.clock.now(),
     )
-    await _retried(partial(service.store.overwrite, delivery_path(request, recipient, kind), delivery))
+    await _retry(partial(service.store.overwrite, delivery_path(request, recipient, kind), delivery))
 
 
-async def _retried(work: Callable[[], Awaitable[T]]) -> T:
+async def _retry(work: Callable[[], Awaitable[T]]) -> T:
     """Retries for as long as the store is down. The wait for the answer logs the outage."""
     failures = 0
     while True:

@@ -22,12 +22,12 @@ from pydantic_core import PydanticSerializationError, to_json, to_jsonable_pytho
 from .._ask import Event, Labels
 from .._concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
 from .._content import store_attachments
-from .._events.answers import Validate, errors_of
+from .._events.answers import Validate, run_validator
 from .._events.history import RequestHistory
 from .._events.links import FormLink, Links
 from .._events.reviews import changed_suggestions, chunk_refs, split_items
 from .._events.service import Service
-from .._events.uploads import kept_table
+from .._events.uploads import store_table
 from .._flyte import context
 from .._flyte.report import notebook_card
 from .._forms.containers import review_schema
@@ -60,7 +60,7 @@ from ..errors import (
     FieldError,
     InvalidParameter,
 )
-from .notifications import checked_addresses
+from .notifications import parse_addresses
 from .runtime import Runtime, current_runtime
 
 T = TypeVar("T")
@@ -90,7 +90,7 @@ class WaitableRequest(Generic[T]):
             return await self._stored_value(response)
         raise _event_closed(self.request, response)
 
-    async def only_value(self) -> T:
+    async def value_or_close(self) -> T:
         """Waits for the answer. If the wait is canceled, nothing can wait again, so the question is closed."""
         try:
             return await self.value()
@@ -126,7 +126,7 @@ class WaitableRequest(Generic[T]):
             value = await self._value(response)
         except InvalidValue as error:
             return [FieldError(field=format_path((ROOT, *each.path)), reason=each.reason) for each in error.problems]
-        return () if self.validate is None else await errors_of(self.validate, value)
+        return () if self.validate is None else await run_validator(self.validate, value)
 
     async def _stored_value(self, response: Response) -> T:
         try:
@@ -200,7 +200,7 @@ def _event_closed(request: Request, response: Response) -> EventClosed:
 
 async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None, **options: Any) -> Event[Any]:
     """Implements `new_event`. `create_event` has the other parameters."""
-    checked_scope(scope)
+    validate_scope(scope)
     settings = Settings.from_environment()
     answer: AnswerSpec[Any]
     if is_frame_type(data_type):
@@ -234,15 +234,15 @@ async def create_event(
     origin: Origin | None = None,
 ) -> Event[Any]:
     """Creates a request, or finds it if it was created before. Retries during outages."""
-    check, key = checked_function("validate", validate, "the answer"), checked_key(idempotency_key)
-    addresses, reminder = checked_addresses(notify), checked_reminder(remind_after)
-    callback = checked_function("on_asked", on_asked, "the event")
-    timeout, interval = checked_timeout(timeout_seconds), checked_interval(poll_interval_seconds)
+    check, key = validate_callback("validate", validate, "the answer"), validate_key(idempotency_key)
+    addresses, reminder = parse_addresses(notify), validate_reminder(remind_after)
+    callback = validate_callback("on_asked", on_asked, "the event")
+    timeout, interval = validate_timeout(timeout_seconds), validate_interval(poll_interval_seconds)
     if on_timeout is not UNSET:
         answer = await in_daemon_thread(answer.with_fallback, on_timeout)
     question = Question(
-        name=checked_name(name),
-        prompt=checked_prompt(prompt),
+        name=validate_name(name),
+        prompt=validate_prompt(prompt),
         data_type=answer.name,
         answer_schema=answer.schema,
         initial=initial,
@@ -287,7 +287,7 @@ async def create_event(
         )
         return request, response, await runtime.service.links()
 
-    async with nullcontext() if key is None else _asking.taken((origin, key)):
+    async with nullcontext() if key is None else _asking.acquire((origin, key)):
         request, response, links = await retry(create)
     link = FormLink(
         request=request,
@@ -311,7 +311,7 @@ async def _with_content(
     blobs = Blobs(service.store)
     await service.review_items.put(items)
     shown = () if show is None else await store_attachments(show, blobs)
-    stored = None if table is None else await kept_table(table, blobs)
+    stored = None if table is None else await store_table(table, blobs)
     return question.model_copy(update={"show": shown, "table": stored})
 
 
@@ -334,46 +334,46 @@ MAX_PROMPT_CHARACTERS = 50_000
 """About twenty pages, which take up to a tenth of a second to render. Longer text belongs in a file."""
 
 
-def checked_name(name: object) -> str:
-    text = _checked_text("name", name, MAX_NAME_CHARACTERS)
+def validate_name(name: object) -> str:
+    text = _validate_text("name", name, MAX_NAME_CHARACTERS)
     if not text.strip():
         raise InvalidParameter("`name` is empty. Give the event a descriptive name, such as `review_decision`.")
     return text
 
 
-def checked_prompt(prompt: object) -> str:
-    return _checked_text("prompt", prompt, MAX_PROMPT_CHARACTERS)
+def validate_prompt(prompt: object) -> str:
+    return _validate_text("prompt", prompt, MAX_PROMPT_CHARACTERS)
 
 
-def checked_scope(scope: object) -> None:
+def validate_scope(scope: object) -> None:
     if scope != "run":
         raise InvalidParameter(f'`scope={short_repr(scope)}` is not supported. Write `scope="run"`, or leave it out.')
 
 
-def checked_timeout(timeout: object) -> float | None:
+def validate_timeout(timeout: object) -> float | None:
     if timeout is None:
         return None
-    return _checked_seconds("timeout_seconds", timeout, "Pass seconds above zero, a timedelta, or None for no limit.")
+    return _validate_seconds("timeout_seconds", timeout, "Pass seconds above zero, a timedelta, or None for no limit.")
 
 
-def checked_interval(interval: object) -> float:
-    return _checked_seconds("poll_interval_seconds", interval, "Pass seconds above zero, or a timedelta.")
+def validate_interval(interval: object) -> float:
+    return _validate_seconds("poll_interval_seconds", interval, "Pass seconds above zero, or a timedelta.")
 
 
-def checked_reminder(delay: object) -> float | None:
-    return None if delay is None else _checked_seconds("remind_after", delay, "Pass seconds or a timedelta.")
+def validate_reminder(delay: object) -> float | None:
+    return None if delay is None else _validate_seconds("remind_after", delay, "Pass seconds or a timedelta.")
 
 
-def checked_key(key: object) -> str | None:
+def validate_key(key: object) -> str | None:
     if key is None:
         return None
-    text = _checked_text("idempotency_key", key, MAX_NAME_CHARACTERS)
+    text = _validate_text("idempotency_key", key, MAX_NAME_CHARACTERS)
     if not text:
         raise InvalidParameter("`idempotency_key` is empty. Pass text that identifies this request, or leave it out.")
     return text
 
 
-def checked_function(parameter: str, function: object, argument: str) -> Callable[[Any], object] | None:
+def validate_callback(parameter: str, function: object, argument: str) -> Callable[[Any], object] | None:
     if function is None:
         return None
     # `on_asked` may be the URL of a webhook, or a `partial` with one.
@@ -393,7 +393,7 @@ def checked_function(parameter: str, function: object, argument: str) -> Callabl
     return function
 
 
-def _checked_text(parameter: str, value: object, limit: int) -> str:
+def _validate_text(parameter: str, value: object, limit: int) -> str:
     if not isinstance(value, str):
         raise InvalidParameter(f"`{parameter}={short_repr(value)}` is {type_of(value)}. Pass text.")
     if len(value) > limit:
@@ -408,7 +408,7 @@ def _checked_text(parameter: str, value: object, limit: int) -> str:
     return value
 
 
-def _checked_seconds(parameter: str, value: object, fix: str) -> float:
+def _validate_seconds(parameter: str, value: object, fix: str) -> float:
     if isinstance(value, bool) or not isinstance(value, (int, float, timedelta)):
         raise InvalidParameter(f"`{parameter}={short_repr(value)}` is {type_of(value)}. {fix}")
     try:
@@ -439,20 +439,20 @@ async def ask_for_review(
     **options: Any,
 ) -> Event[list[Any]]:
     """Implements `new_review`. `create_event` has the other parameters."""
-    given = await checked_items(items)
+    given = await validate_items(items)
     if not given:
         raise InvalidParameter("`items` is empty. Ask only if there is at least one item.")
     decision = spec_for(data_type, labels=labels, max_characters=Settings.from_environment().max_characters)
     _check_decision(decision, allow_partial)
     # The user's own types may block or call Flyte, so they can't run on this loop. It may be Flyte's.
-    suggested = await in_daemon_thread(_suggested, decision, given, initial)
-    answer = _answer_of_review(decision, data_type, allow_partial, suggested)
+    suggested = await in_daemon_thread(_suggestions, decision, given, initial)
+    answer = _review_spec(decision, data_type, allow_partial, suggested)
     chunks = await in_daemon_thread(lambda: tuple(split_items(_items(given, suggested, key))))
     review = Review(chunks=chunk_refs(chunks), decision_type=decision.name, allow_partial=bool(allow_partial))
     return await create_event(answer, review=review, items=chunks, **options)
 
 
-async def checked_items(items: Any) -> Sequence[Any]:
+async def validate_items(items: Any) -> Sequence[Any]:
     is_frame = is_frame_type(type(items))
     # Iterating over the tables of other libraries returns their columns.
     is_other_table = not is_frame and hasattr(items, "columns")
@@ -471,7 +471,7 @@ def _rows_of(frame: Any) -> list[dict[str, Any]]:
         return list(frame.iter_rows(named=True))
     if not frame.columns.is_unique:
         raise InvalidParameter("`items` has several columns with the same name. Rename them.")
-    has_labels = any(frame.index.names) or frame.index.inferred_type != "integer"
+    has_labels = any(frame.index.names) or frame.index.infer_type != "integer"
     if has_labels and not set(frame.index.names) & set(frame.columns):
         frame = frame.reset_index()
     return list(frame.astype(object).where(frame.notna(), None).to_dict("records"))
@@ -494,7 +494,7 @@ def _check_decision(decision: AnswerSpec[Any], allow_partial: bool) -> None:
         )
 
 
-def _answer_of_review(
+def _review_spec(
     decision: AnswerSpec[Any], data_type: Any, allow_partial: bool, suggested: Sequence[ProvidedValue | None]
 ) -> AnswerSpec[Any]:
     list_type: Any = list[data_type | None] if allow_partial else list[data_type]
@@ -524,7 +524,7 @@ def _items(
         )
 
 
-def _suggested(decision: AnswerSpec[Any], given: Sequence[Any], initial: object) -> Sequence[ProvidedValue | None]:
+def _suggestions(decision: AnswerSpec[Any], given: Sequence[Any], initial: object) -> Sequence[ProvidedValue | None]:
     suggestions: Sequence[Any]
     if initial is None:
         return [None] * len(given)

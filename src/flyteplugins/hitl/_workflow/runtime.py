@@ -18,7 +18,7 @@ from concurrent import futures
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .._concurrency import Once, background, has_flyte_loop, in_thread, run_to_end
+from .._concurrency import Once, background, has_flyte_loop, in_thread, run_sync
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
 from .._events.service import Service
@@ -35,7 +35,7 @@ from .._storage.store import Store, new_nonce
 from .._text import clean_line
 from ..errors import AppUnavailable, HitlError
 from .notifications import Notifier
-from .terminal import ending_in_words, question_for_log, terminal
+from .terminal import format_outcome, format_question_for_log, terminal
 
 if TYPE_CHECKING:
     from flyte.models import ActionID
@@ -54,7 +54,7 @@ _CLOSING_SECONDS = 5.0
 _CLOSING_CONDITIONS_SECONDS = 120.0
 
 
-class OwnRequests:
+class RequestTracker:
     """Keeps track of this process's open requests, and closes those that nothing can wait for anymore."""
 
     def __init__(self, service: Service) -> None:
@@ -64,7 +64,7 @@ class OwnRequests:
         self._open: dict[str, Request] = {}
         self._holders: defaultdict[str, list[weakref.finalize[..., object]]] = defaultdict(list)
         self._cancelled: set[str] = set()
-        service.outcome_listeners.append(self.closed)
+        service.outcome_listeners.append(self.on_closed)
 
     def hold(self, holder: object, request: Request) -> None:
         """Keeps a request open for as long as its holder, such as its event, exists."""
@@ -88,7 +88,7 @@ class OwnRequests:
         for finalizer in finalizers:
             finalizer()
 
-    def closed(self, response: Response) -> None:
+    def on_closed(self, response: Response) -> None:
         with self._lock:
             if self._open.pop(response.request_id, None):
                 leave_request(response.request_id)
@@ -124,7 +124,7 @@ class OwnRequests:
         with self._lock:
             request = self._open[request_id] if self._is_abandoned(request_id) else None
         if request is not None:
-            run_to_end(self._close(request))
+            run_sync(self._close(request))
 
     async def _close(self, request: Request) -> None:
         if leave_request(request.request_id):
@@ -143,7 +143,7 @@ class Runtime(ABC):
     def __init__(self, service: Service, upkeep: Callable[[Sequence[Request]], Awaitable[None]] | None = None) -> None:
         self.service = service
         self.waiter = Waiter(service, upkeep=upkeep)
-        self.open_requests = OwnRequests(service)
+        self.open_requests = RequestTracker(service)
         self.retries = Retries()
         self.notifier: Notifier | None = None  # The test kit has none, so tests never send anything.
 
@@ -182,9 +182,9 @@ class ProcessRuntime(Runtime):
     """
 
     def __init__(self, store: Store, settings: Settings, url: str) -> None:
-        super().__init__(Service(store, locks_process=True), self._look_after)
+        super().__init__(Service(store, locks_process=True), self._maintain)
         self.notifier = Notifier(self.service)
-        self.service.outcome_listeners.append(terminal.closed)
+        self.service.outcome_listeners.append(terminal.on_closed)
         self._settings = settings
         self._url = url
         self._lock = threading.Lock()
@@ -203,7 +203,7 @@ class ProcessRuntime(Runtime):
         with self._lock:
             once = self._endpoints[run]
         try:
-            return await once.get(lambda: self._found(run))
+            return await once.get(lambda: self._find_endpoint(run))
         except AppUnavailable as error:
             if not await is_answered():
                 raise
@@ -221,13 +221,13 @@ class ProcessRuntime(Runtime):
         if context.is_in_pod():
             if response is None:
                 has_report = context.is_in_task()
-                text = question_for_log(request, self._url, link.endpoint, has_report=has_report)
+                text = format_question_for_log(request, self._url, link.endpoint, has_report=has_report)
             else:
                 text = f"“{clean_line(request.question.name)}” already has an outcome. Using that one."
             await print_message(text)
             self._show_as_condition(link)
         elif response is not None:
-            await print_message(ending_in_words(request, response, self.service.clock.now(), is_earlier=True))
+            await print_message(format_outcome(request, response, self.service.clock.now(), is_earlier=True))
         else:
             if context.is_shared(request):
                 await self.service.markers.add_keyed(context.inbox_of(request), request)
@@ -283,17 +283,17 @@ class ProcessRuntime(Runtime):
             raise
         finally:
             terminal.end_wait(request, response)
-        self.open_requests.closed(response)
+        self.open_requests.on_closed(response)
         return response
 
-    async def _look_after(self, requests: Sequence[Request]) -> None:
+    async def _maintain(self, requests: Sequence[Request]) -> None:
         """Keeps the app on the cluster running and the inbox up to date during waits."""
         if self._served_app is not None:
-            await self._served_app.look_after()
+            await self._served_app.ensure_running()
         await self._ended_runs.close(requests)
         await self.service.markers.write_missing()
 
-    async def _found(self, run: str) -> str:
+    async def _find_endpoint(self, run: str) -> str:
         # Fail before starting an app if the store can't be used.
         await self.service.links()
         endpoint = self._settings.endpoint
@@ -301,7 +301,7 @@ class ProcessRuntime(Runtime):
             if self._settings.check_endpoint:
                 await self._checked.get(lambda: self._check(endpoint))
             return self._settings.public_address or endpoint
-        return await (self._served() if context.is_remote() else self._embedded_endpoint(run))
+        return await (self._cluster_endpoint() if context.is_remote() else self._embedded_endpoint(run))
 
     async def _check(self, endpoint: str) -> None:
         """Checks the operator's app once per process. Another program may be running at its address."""
@@ -309,7 +309,7 @@ class ProcessRuntime(Runtime):
         await self._endpoint_check().check(endpoint, was_found=last is not None)
         await self._remember(endpoint, endpoint, last)
 
-    async def _served(self) -> str:
+    async def _cluster_endpoint(self) -> str:
         """Returns the address of the app on the cluster, or its last known address if Flyte is unavailable."""
         # Imported here because Flyte's client loads slowly, and laptops don't need it.
         from .._flyte.serving import ServedApp, app_name
@@ -353,12 +353,12 @@ class ProcessRuntime(Runtime):
         recorded = await self.service.store.read(path, Endpoint)
         # The first question picks the port. The next one may have a key, and a link from an earlier process.
         earlier = recorded or await self.service.store.read(endpoint_path(context.SCRIPT), Endpoint)
-        app = await in_thread(self._embedded, earlier.port if earlier else None)
+        app = await in_thread(self._embedded_app, earlier.port if earlier else None)
         if recorded is None or recorded.port != app.port:
             await self.service.store.overwrite(path, Endpoint(nonce=new_nonce(), port=app.port))
         return app.endpoint
 
-    def _embedded(self, preferred_port: int | None) -> EmbeddedApp:
+    def _embedded_app(self, preferred_port: int | None) -> EmbeddedApp:
         from ..app.embedded import EmbeddedApp
 
         with self._lock:
@@ -372,7 +372,7 @@ class ProcessRuntime(Runtime):
         self.waiter.stop()
         closing = [background.submit(each.close_all) for each in tuple(self._conditions.values()) if each]
         futures.wait(closing, _CLOSING_CONDITIONS_SECONDS)
-        run_to_end(self.open_requests.close_all())
+        run_sync(self.open_requests.close_all())
         if self._app is not None:
             self._app.stop()
         if self.open_requests.are_closed():
@@ -404,28 +404,28 @@ _runtimes: dict[tuple[int, str, Settings], Runtime] = {}
 """By process ID, because a fork can't use its parent's runtimes."""
 _runtimes_lock = threading.Lock()
 
-StandIn = Callable[[], "Runtime | None"]
+RuntimeOverride = Callable[[], "Runtime | None"]
 """Returns a runtime that replaces the real one, or `None` to use the real one."""
 
 _PYTEST_PLUGIN = "flyteplugins._hitl_pytest"
 # The plugin is loaded before this module, and must not import it for tests that don't use it.
-_stand_in: StandIn | None = getattr(sys.modules.get(_PYTEST_PLUGIN), "in_place", None)
+_override: RuntimeOverride | None = getattr(sys.modules.get(_PYTEST_PLUGIN), "runtime_override", None)
 
 
-def replace_runtime(make: StandIn | None) -> StandIn | None:
+def replace_runtime(make: RuntimeOverride | None) -> RuntimeOverride | None:
     """Replaces the runtime of this process, in all threads, and returns the previous replacement. Used by tests."""
-    global _stand_in
+    global _override
     with _runtimes_lock:
-        before, _stand_in = _stand_in, make
+        before, _override = _override, make
     return before
 
 
 def current_runtime() -> Runtime:
-    instead = None if _stand_in is None else _stand_in()
+    instead = None if _override is None else _override()
     if instead is not None:
         return instead
     settings = Settings.from_environment()
-    context.check_who_asks(settings)
+    context.require_task_context(settings)
     url = settings.store or (context.remote_store() if context.is_remote() else default_local_store())
     with _runtimes_lock:
         runtime = _runtimes.get((os.getpid(), url, settings))

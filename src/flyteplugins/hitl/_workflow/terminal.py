@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from functools import cached_property, partial
 
 from .._concurrency import background
-from .._events.answers import Check, Submission, local_responder, reasons_in_words
+from .._events.answers import Check, Submission, format_errors, local_responder
 from .._events.links import Credentials, FormLink
 from .._events.service import Service
 from .._flyte.report import REPORT_TAB
@@ -99,7 +99,7 @@ class TerminalReply:
     form: Form
     field: FormField
 
-    def invitation(self) -> str:
+    def instructions(self) -> str:
         asked = self.request.question
         lines = []
         if asked.show:
@@ -233,7 +233,7 @@ class Terminal:
         self._lock = threading.Lock()
         self._questions: dict[str, _Question] = {}
         self._printed: set[str] = set()
-        self._invited: _Question | None = None
+        self._prompted: _Question | None = None
         self._keyboard: Keyboard | None = None
         self._is_listening = False
 
@@ -246,15 +246,15 @@ class Terminal:
             # Add it before it is printed. From then on, people may be typing the answer.
             self._questions.setdefault(link.request.request_id, _Question(service, link.request))
             self._printed.add(link.request.request_id)
-        await print_message(question_in_words(link, service.clock.now()))
+        await print_message(format_question(link, service.clock.now()))
 
     async def close(self, request: Request, response: Response, now: datetime) -> None:
-        self.closed(response)
+        self.on_closed(response)
         with self._lock:
             is_news = request.request_id in self._printed
             self._printed.discard(request.request_id)
         if is_news:
-            await print_message(ending_in_words(request, response, now))
+            await print_message(format_outcome(request, response, now))
 
     def begin_wait(self, service: Service, request: Request) -> None:
         """Starts to read answers, if there is a terminal."""
@@ -269,7 +269,7 @@ class Terminal:
     def end_wait(self, request: Request, response: Response | None) -> None:
         """Stops reading answers, unless the question is open and another caller is still waiting."""
         if response is not None:
-            self.closed(response)
+            self.on_closed(response)
         with self._lock:
             question = self._questions.get(request.request_id)
             if question is not None:
@@ -277,7 +277,7 @@ class Terminal:
                 if question.waits <= 0:
                     self._forget(request.request_id)
 
-    def closed(self, response: Response) -> None:
+    def on_closed(self, response: Response) -> None:
         """Stops reading answers to a question that has an outcome."""
         with self._lock:
             self._forget(response.request_id, is_typed=response.channel is Channel.TERMINAL)
@@ -285,8 +285,8 @@ class Terminal:
     def _forget(self, request_id: str, *, is_typed: bool = False) -> None:
         """Leaves the keyboard to the script. Drops a half-typed answer, but not what follows a complete one."""
         question = self._questions.pop(request_id, None)
-        if question is not None and question is self._invited:
-            self._invited = None
+        if question is not None and question is self._prompted:
+            self._prompted = None
             if self._keyboard is not None and not is_typed:
                 self._keyboard.drop()
 
@@ -299,15 +299,15 @@ class Terminal:
                 if not any(each.waits for each in self._questions.values()):
                     self._is_listening = False
                     return
-                before, question = self._invited, self._only_question(keyboard)
-                self._invited = question
+                before, question = self._prompted, self._only_question(keyboard)
+                self._prompted = question
                 if question is not before:
                     keyboard.drop()  # Typed before the instructions were visible.
                 line = keyboard.line() if question is not None else None
                 is_one_of_many = len(self._questions) > 1
             if question is not None and question.reply is not None:
                 if question is not before:
-                    await print_message(question.reply.invitation())
+                    await print_message(question.reply.instructions())
                 elif line is not None and line.strip():
                     await self._answer(question, question.reply, line)
             elif before is not None and is_one_of_many:
@@ -331,26 +331,26 @@ class Terminal:
             idempotency_key=new_nonce(),
         )
         try:
-            taken = await service.answer(request, Credentials(response_path=request.response_path), submission)
-            if isinstance(taken, Check):
+            result = await service.answer(request, Credentials(response_path=request.response_path), submission)
+            if isinstance(result, Check):
                 await print_message("The workflow is checking your answer.")
-            while isinstance(taken, Check) and self._invited is question:
-                if taken.errors:
-                    raise InvalidAnswer(*taken.errors)
+            while isinstance(result, Check) and self._prompted is question:
+                if result.errors:
+                    raise InvalidAnswer(*result.errors)
                 await asyncio.sleep(_POLL_SECONDS)
-                taken = await service.pending_answers(request).check(taken.number) or taken
+                result = await service.pending_answers(request).check(result.number) or result
         except InvalidAnswer as error:
             # An error that starts with the name of this field would read like a success.
-            reasons = (each.removeprefix("Approved: ") for each in reasons_in_words(error.errors))
+            reasons = (each.removeprefix("Approved: ") for each in format_errors(error.errors))
             await print_message("\n".join(map(clean_line, reasons)))
         except HitlError as error:
             await print_message(clean_line(error.public_detail))
 
 
-def question_in_words(link: FormLink, now: datetime) -> str:
+def format_question(link: FormLink, now: datetime) -> str:
     """Describes an open question with its deadline and link. The link has its own line."""
     question, deadline = link.request.question, link.request.deadline
-    until = "" if deadline is None else f" until {_clock(deadline, now)}"
+    until = "" if deadline is None else f" until {_format_time(deadline, now)}"
     prompt = [
         line
         for paragraph in question.prompt.splitlines()
@@ -361,7 +361,7 @@ def question_in_words(link: FormLink, now: datetime) -> str:
     return "\n".join(["", f"“{clean_line(question.name)}” is waiting for an answer{until}:", *shown, link.form_url])
 
 
-def question_for_log(request: Request, store: str, endpoint: str, *, has_report: bool) -> str:
+def format_question_for_log(request: Request, store: str, endpoint: str, *, has_report: bool) -> str:
     """Describes an open question for a log, without its link, because anyone who has the link can answer."""
     until = "" if request.deadline is None else f" until {request.deadline:%Y-%m-%d %H:%M} UTC"
     report = f"in this task's report, on the tab “{REPORT_TAB}”, or " if has_report else ""
@@ -373,16 +373,16 @@ def question_for_log(request: Request, store: str, endpoint: str, *, has_report:
     )
 
 
-def ending_in_words(request: Request, response: Response, now: datetime, *, is_earlier: bool = False) -> str:
+def format_outcome(request: Request, response: Response, now: datetime, *, is_earlier: bool = False) -> str:
     """Describes how a question ended, with the answer. Secrets are masked.
 
     Args:
         is_earlier: Whether it ended before this process asked.
     """
-    name, at = f"“{clean_line(request.question.name)}”", _clock(response.responded_at, now)
+    name, at = f"“{clean_line(request.question.name)}”", _format_time(response.responded_at, now)
     value = ""
     if response.has_value(request):
-        answer = Form(request.question.answer_schema).words(response.value).inline()
+        answer = Form(request.question.answer_schema).format(response.value).inline()
         value = clean_line(answer, _MAX_ANSWER_CHARACTERS) or "an empty text"
     if response.status == "completed":
         by = f"{clean_line(response.responder)}, {at}" if response.responder else at
@@ -395,7 +395,7 @@ def ending_in_words(request: Request, response: Response, now: datetime, *, is_e
     return f"{name} was {ending}{reason}"
 
 
-def _clock(moment: datetime, now: datetime) -> str:
+def _format_time(moment: datetime, now: datetime) -> str:
     """Formats a time in this machine's time zone, with the day if it isn't today."""
     here, today = moment.astimezone(), now.astimezone()
     if here.date() == today.date():

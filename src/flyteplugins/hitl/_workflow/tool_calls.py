@@ -14,10 +14,10 @@ from functools import partial
 from typing import Any
 
 from .. import show
-from .._ask import Event, EventOptions, new_event, only_answer
+from .._ask import Event, EventOptions, new_event, wait_or_close
 from .._concurrency import in_daemon_thread
 from .._flyte import context
-from .._forms.arguments import Parameters, plain, strings_in
+from .._forms.arguments import Parameters, strings_in, to_stable_json
 from .._forms.values import ROOT, label_from_name
 from .._printing import print_message
 from .._storage.records import CallResult, CallStart, DecidedBy, Initial, Record, RecordT, canonical_json
@@ -26,12 +26,12 @@ from .._text import invisible_characters
 from .._tools import Tool
 from .._types import Status
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
-from .requests import checked_key, create_event
+from .requests import create_event, validate_key
 from .runtime import current_runtime
 
 logger = logging.getLogger("flyteplugins.hitl")
 
-_AGAIN = (
+_RERUN_WARNING = (
     "**This may have run already. Run it again?** It was started, but no result was recorded. Check what it did "
     "before you decide.\n\n"
 )
@@ -55,7 +55,7 @@ class ToolCall:
         self._proposed = self._parameters.visible(self._bound.arguments, tool.hide)
         self._runtime = current_runtime()
         self._retry = partial(self._runtime.retries.call, goal=f"record a call of “{tool.name}”")
-        self._scope = checked_key(tool.event_options.get("idempotency_key"))
+        self._scope = validate_key(tool.event_options.get("idempotency_key"))
         self._origin, self._attempt = context.current_origin(self._scope), context.current_attempt()
         context.warn_if_task_is_lost(tool.name)
         self._content = self._digest(self._proposed)
@@ -65,7 +65,7 @@ class ToolCall:
     async def start(self) -> inspect.BoundArguments | None:
         """Returns the arguments to run the tool with, or `None` if it must not run."""
         for name, value in self._proposed.items():
-            self._proposed[name] = await in_daemon_thread(self._parameters.typed, name, value)
+            self._proposed[name] = await in_daemon_thread(self._parameters.coerce, name, value)
         self._bound.arguments.update(self._proposed)
         self._links = await self._retry(self._runtime.service.links)
         key = self._tool.key and await self._apply(self._tool.key)
@@ -92,7 +92,7 @@ class ToolCall:
         text = await in_daemon_thread(self._parameters.dump_result, result)
         problem = "It must match the tool's return type, and be JSON of up to 10 MB without secrets."
         if text is not None:
-            sealed, now = self._links.sealed(self._id, text), self._runtime.service.clock.now()
+            sealed, now = self._links.encrypt(self._id, text), self._runtime.service.clock.now()
             try:
                 await self._create(f"{self._id}/result", CallResult(nonce=new_nonce(), result=sealed, finished_at=now))
                 return result
@@ -128,7 +128,7 @@ class ToolCall:
             event = await self._ask(number, earlier)
             request_id = event.request_id
             decided_by, edits = await self._wait(event)
-        now, before = plain(self._arguments), plain(self._proposed)
+        now, before = to_stable_json(self._arguments), to_stable_json(self._proposed)
         self._changes = {name: value for name, value in now.items() if value != before[name]}
         return CallStart(
             nonce=new_nonce(),
@@ -146,14 +146,14 @@ class ToolCall:
             needs_person = True if self._tool.when is None else await self._apply(self._tool.when)
         except Invalid as error:
             reason = " ".join(each.reason for each in error.errors)
-            raise self._declined("A rule declined the call.", reason) from None
+            raise self._declined_error("A rule declined the call.", reason) from None
         # NaN is never above a limit, and neither is a sum that contains it.
-        may_skip = not self._may_have_run and "NaN" not in strings_in(plain(self._arguments))
+        may_skip = not self._may_have_run and "NaN" not in strings_in(to_stable_json(self._arguments))
         # Once a person was asked, their answer counts. Otherwise, a restart would run a declined call as “remembered”.
         if may_skip and await self._read(f"{self._id}/asked", Record) is None:
             if needs_person is not None and not needs_person:  # A forgotten `return` isn't consent.
                 return "rule"
-            if self._tool.remember and await self._read(self._remembered(), Record) is not None:
+            if self._tool.remember and await self._read(self._remembered_path(), Record) is not None:
                 return "remembered"
         await self._create(f"{self._id}/asked", Record(nonce=new_nonce()))
         return "person"
@@ -173,8 +173,8 @@ class ToolCall:
         options = {name: defaults[name].default for name in EventOptions.__optional_keys__} | dict(tool.event_options)
         shown = await self._apply(options["show"]) if callable(options["show"]) else options["show"]
         attachments = [] if shown is None else list(shown) if isinstance(shown, (list, tuple)) else [shown]
-        prompt = _AGAIN + tool.prompt if self._may_have_run else tool.prompt
-        for name, value in plain(self._arguments).items():
+        prompt = _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt
+        for name, value in to_stable_json(self._arguments).items():
             if invisible := await in_daemon_thread(invisible_characters, " ".join(strings_in(value))):
                 codes = ", ".join(f"U+{ord(each):04X}" for each in sorted(invisible)[:5])
                 prompt += f"\n\n**`{name}` contains invisible characters ({codes}), so it may not be what it seems.**"
@@ -195,21 +195,21 @@ class ToolCall:
         """Waits for the approval, and applies it. Returns who approved, and the edited arguments as in the form."""
         watching = asyncio.create_task(self._cancel_if_finished(event)) if self._may_have_run else None
         try:
-            answer = await only_answer(event)
+            answer = await wait_or_close(event)
         except EventCancelled as error:
-            raise self._declined("The question was canceled.", error.response.comment) from None
+            raise self._declined_error("The question was canceled.", error.response.comment) from None
         finally:
             if watching is not None:
                 watching.cancel()
         is_late = await event.status.aio() is Status.TIMED_OUT
         if not answer["approved"]:
             why = "Nobody approved the call in time." if is_late else "A person declined the call."
-            raise self._declined(why, answer.get("reason", ""))
+            raise self._declined_error(why, answer.get("reason", ""))
         if is_late:
             return "timeout", {}
         self._bound.arguments.update(answer["arguments"])
         if answer.get("remember"):
-            await self._create(self._remembered(), Record(nonce=new_nonce()))
+            await self._create(self._remembered_path(), Record(nonce=new_nonce()))
         as_json: Any = await in_daemon_thread(self._spec.to_json, answer)
         edits = as_json["arguments"].items()
         return "person", {name: value for name, value in edits if answer["arguments"][name] != self._proposed[name]}
@@ -232,14 +232,14 @@ class ToolCall:
         recorded = await self._read(f"{self._id}/result", CallResult)
         if recorded is None:
             return False
-        text = self._links.unsealed(self._id, recorded.result)
+        text = self._links.decrypt(self._id, recorded.result)
         try:
             self.result = await in_daemon_thread(self._parameters.load_result, text)
         except ValueError:
             return False  # The tool's return type has changed.
         return True
 
-    def _declined(self, why: str, reason: str) -> Declined:
+    def _declined_error(self, why: str, reason: str) -> Declined:
         what = "may have run already, and wasn't run again" if self._may_have_run else "wasn't run"
         return Declined(f"`{self._tool.name}` {what}. {why}" + (f" Reason: {reason}" if reason else ""), reason)
 
@@ -257,9 +257,9 @@ class ToolCall:
         """Hashes something about this tool. It may contain secrets, so only store its `call_id`."""
         function = self._tool.function
         content = [function.__module__, function.__qualname__, self._tool.name, self._scope, *parts]
-        return hashlib.sha256(canonical_json(plain(content, secrets=True))).hexdigest()
+        return hashlib.sha256(canonical_json(to_stable_json(content, secrets=True))).hexdigest()
 
-    def _remembered(self) -> str:
+    def _remembered_path(self) -> str:
         values = {name: self._bound.arguments[name] for name in self._tool.remember}
         return f"remembered/{self._links.call_id(self._digest(self._origin.run_id(), values))}"
 

@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 
-from .._concurrency import within
+from .._concurrency import with_timeout
 from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE
 from .._forms.form import Form
@@ -24,8 +24,8 @@ from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
 from .state import (
     AppState,
-    Candidate,
     RequestByTokenOrPath,
+    SubmissionNumber,
     proof_of_app,
     responder_of,
     state_of,
@@ -41,7 +41,7 @@ _TURN_SECONDS = 2.0  # A page needs the proof soon, even without the status.
 class AnswerCheck(BaseModel):
     """The state of an answer that the workflow validates itself."""
 
-    candidate: int = Field(description="The number of the answer, counted per question.")
+    submission: int = Field(description="The number of the answer, counted per question.")
     state: CheckState = Field(
         description="`pending` until the workflow validates it, then `checking`, and finally `rejected` or `accepted`. "
         "An accepted answer becomes the outcome, unless the question is canceled first."
@@ -72,10 +72,10 @@ class SavedAnswer(BaseModel):
     status: Status
     data_type: str
     value: Any = Field(default=None, description="The outcome.")
-    candidate: int | None = Field(
+    submission: int | None = Field(
         default=None,
         description="Only if the workflow validates the answer. Get the result from "
-        "`GET /status/{request_id}?candidate=`.",
+        "`GET /status/{request_id}?submission=`.",
     )
     message: str
 
@@ -114,24 +114,24 @@ async def submit_json(http_request: HttpRequest, http_response: HttpResponse) ->
     body = await read_json_as(AnswerBody, http_request)
     request = await state_of(http_request).service.request(body.request_id)
     request_id, data_type = request.request_id, request.question.data_type
-    taken = await answer_with(http_request, request, body, body.value, Channel.JSON)
-    if isinstance(taken, Check):
-        if taken.errors:
+    result = await answer_with(http_request, request, body, body.value, Channel.JSON)
+    if isinstance(result, Check):
+        if result.errors:
             # This is a retry, and the workflow has rejected the answer in the meantime.
-            raise InvalidAnswer(*taken.errors)
+            raise InvalidAnswer(*result.errors)
         http_response.status_code = HTTPStatus.ACCEPTED
         message = "The answer is saved. The workflow checks it before accepting it."
         return SavedAnswer(
-            request_id=request_id, status=Status.PENDING, data_type=data_type, candidate=taken.number, message=message
+            request_id=request_id, status=Status.PENDING, data_type=data_type, submission=result.number, message=message
         )
     form = Form(request.question.answer_schema)
     message = "The answer was accepted. The workflow will continue with it."
     if form.takes_secrets and body.idempotency_key:
         # The reply must not reveal whether a repeated secret is the same, so the message has to fit both cases.
         message = "The first answer with this `idempotency_key` was accepted. The workflow will continue with that one."
-    value = form.masked(taken.value)
+    value = form.mask_secrets(result.value)
     return SavedAnswer(
-        request_id=request_id, status=Status(taken.status), data_type=data_type, value=value, message=message
+        request_id=request_id, status=Status(result.status), data_type=data_type, value=value, message=message
     )
 
 
@@ -151,22 +151,24 @@ async def answer_with(
         responder=responder_of(http_request),
         idempotency_key=body.idempotency_key,
     )
-    return await state_of(http_request).service.answer(request, body.proof, submission)
+    return await state_of(http_request).service.answer(request, body.credentials, submission)
 
 
 @router.get("/status/{request_id}", summary="Get the state of a question", dependencies=[Depends(take_turn)])
-async def status(http_request: HttpRequest, request: RequestByTokenOrPath, candidate: Candidate = None) -> RequestState:
+async def status(
+    http_request: HttpRequest, request: RequestByTokenOrPath, submission: SubmissionNumber = None
+) -> RequestState:
     """Returns whether a question is open, and its outcome if it isn't."""
-    response, check, current = await _read_state(state_of(http_request), request, candidate)
+    response, check, current = await _read_state(state_of(http_request), request, submission)
     outcome = None
     if response is not None:
         outcome = Outcome.model_validate(response, from_attributes=True)
         if response.has_value(request):
-            outcome.value = Form(request.question.answer_schema).masked(response.value)
+            outcome.value = Form(request.question.answer_schema).mask_secrets(response.value)
     answer_check = None
     if check is not None:
         answer_check = AnswerCheck(
-            candidate=check.number,
+            submission=check.number,
             state=check.state,
             errors=list(check.errors),
             submitted_at=check.response.responded_at,
@@ -193,23 +195,23 @@ async def health(http_request: HttpRequest) -> Health:
 async def ready(http_request: HttpRequest) -> Ready:
     """Reads from the store each time, and writes to it once a minute. Don't restart the app when this fails."""
     service = state_of(http_request).service
-    links = await service.links_now()
+    links = await service.reload_links()
     await service.store.check_writable(max_age_seconds=60)
     return Ready(store=links.store_id())
 
 
 @router.get("/form/{request_id}/state", include_in_schema=False)
 async def state_for_page(
-    http_request: HttpRequest, request_id: str, key: str = "", candidate: Candidate = None
+    http_request: HttpRequest, request_id: str, key: str = "", submission: SubmissionNumber = None
 ) -> PageState:
     """Tells an open page whether its question is still open, and proves that this app sent the page."""
     token = await token_of_key(http_request, request_id, key, STATE)
     proof = proof_of_app(token, http_request)
     state = state_of(http_request)
     try:
-        await within(_TURN_SECONDS, take_turn(http_request))
+        await with_timeout(_TURN_SECONDS, take_turn(http_request))
         request = await state.service.request(request_id)
-        response, check, current = await _read_state(state, request, candidate)
+        response, check, current = await _read_state(state, request, submission)
     except (StoreError, TooManyAnswers, asyncio.TimeoutError):
         return PageState(proof=proof)
     if response is None and state.ended_runs is not None:
@@ -219,13 +221,13 @@ async def state_for_page(
 
 
 async def _read_state(
-    state: AppState, request: Request, candidate: int | None
+    state: AppState, request: Request, submission: int | None
 ) -> tuple[Response | None, Check | None, Status]:
     """Reads the outcome of a question, the check of one answer (by default, the latest), and the status."""
     latest = await state.service.latest_check(request)
     check = latest
-    if latest is not None and candidate is not None and candidate != latest.number:
-        check = await state.service.pending_answers(request).check(candidate)
+    if latest is not None and submission is not None and submission != latest.number:
+        check = await state.service.pending_answers(request).check(submission)
     # Read last, because the check may have closed the question in the meantime.
     response = await state.service.response(request)
     is_unchecked = latest is not None and latest.is_open

@@ -145,7 +145,7 @@ class BufferingMiddleware:
         is_complete = False
         with SpooledTemporaryFile(max_size=_PIECE_BYTES) as reply:
 
-            async def keep(message: Message) -> None:
+            async def buffer(message: Message) -> None:
                 nonlocal head, is_complete
                 if message["type"] == "http.response.start":
                     head = message
@@ -159,7 +159,7 @@ class BufferingMiddleware:
                     await in_thread(reply.write, message.get("body", b""))
                     is_complete = True
 
-            await self._app(scope, receive, keep)
+            await self._app(scope, receive, buffer)
             if head is None or not is_complete:
                 return
             size = reply.tell()

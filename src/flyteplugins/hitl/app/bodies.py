@@ -22,7 +22,7 @@ from starlette.requests import Request as HttpRequest
 from .._concurrency import Slots, in_thread
 from .._events.links import Credentials
 from .._events.uploads import file_field
-from .._forms.files import size_in_words
+from .._forms.files import format_size
 from .._forms.form import MAX_FORM_FIELDS, Form
 from .._forms.values import MAX_CHANGE_PARTS, ROOT, FormEntries, Pair, read_json
 from .._storage.records import Request
@@ -50,11 +50,11 @@ class Access(BaseModel):
     )
 
     @property
-    def proof(self) -> Credentials:
+    def credentials(self) -> Credentials:
         return Credentials(token=self.token, response_path=self.response_path)
 
     @property
-    def page_proof(self) -> Credentials:
+    def page_credentials(self) -> Credentials:
         """Credentials for routes that reply with a page of the question. These need the token."""
         return Credentials(token=self.token or "", response_path=self.response_path)
 
@@ -69,8 +69,8 @@ class Access(BaseModel):
 
         It lets the app check them before it reads any file. A reload of such an address leads back to the form.
         """
-        proof = {"token": self.token} if self.token else {"response_path": self.response_path or ""}
-        return f"?{urlencode({'request_id': self.request_id} | proof)}"
+        credentials = {"token": self.token} if self.token else {"response_path": self.response_path or ""}
+        return f"?{urlencode({'request_id': self.request_id} | credentials)}"
 
 
 class SentAnswer(Access):
@@ -201,7 +201,7 @@ async def read_json_as(kind: type[BodyT], http_request: HttpRequest) -> BodyT:
             raise MalformedBody(f"The body isn't valid JSON: {error}. Send a JSON object. {_SEE_SCHEMA}") from None
         if not isinstance(fields, dict):
             raise MalformedBody(f"The body is JSON, but not an object. Send a JSON object. {_SEE_SCHEMA}")
-        return _validated(kind, fields)
+        return _validate(kind, fields)
 
     return await _read(http_request, partial(in_thread, parsed))
 
@@ -216,20 +216,20 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
         raise MalformedBody("The body isn't a form. Use the form on the page, or POST JSON to /submit/json.")
     query = http_request.query_params
     if media_type == "multipart/form-data" and "request_id" in query:
-        proof = Credentials(token=query.get("token"), response_path=query.get("response_path"))
-        request = await state_of(http_request).service.opened(query["request_id"], proof)
+        credentials = Credentials(token=query.get("token"), response_path=query.get("response_path"))
+        request = await state_of(http_request).service.authorized_request(query["request_id"], credentials)
         if Form(request.question.answer_schema).takes_files:
             # An error page shows the question, and a response path doesn't give access to that.
-            body = await _read_form_with_files(kind, http_request, request, is_visible=proof.opens_pages)
-            slot = state_of(http_request).answers.taken(request.request_id)
+            body = await _read_form_with_files(kind, http_request, request, is_visible=credentials.opens_pages)
+            slot = state_of(http_request).answers.acquire(request.request_id)
             await http_request.scope[EXIT_STACK].enter_async_context(slot)
             return body
 
     async def parsed(content: IO[bytes]) -> FormT:
         if media_type == "multipart/form-data":
-            pairs, _ = await _parts(http_request, content, max_files=0)
+            pairs, _ = await _parse_multipart(http_request, content, max_files=0)
         else:
-            pairs = await in_thread(_urlencoded, content)
+            pairs = await in_thread(_parse_urlencoded, content)
         return await in_thread(_form_body, kind, pairs)
 
     return await _read(http_request, parsed)
@@ -239,7 +239,7 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 
 _SMALL_BYTES = 64 * 1024  # Larger bodies may take a second to validate.
 
-_finding_questions = Slots(1, MAX_WAITING)  # Each large body takes up to 100 MB.
+_parse_slots = Slots(1, MAX_WAITING)  # Each large body takes up to 100 MB.
 
 
 def too_large(limit: int) -> BodyTooLarge:
@@ -258,26 +258,26 @@ def declared_length(http_request: HttpRequest) -> int:
 async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitable[BodyT]]) -> BodyT:
     """Receives and parses a body. Until the reply is sent, the app handles no other answer to the same question."""
     state, stack = state_of(http_request), http_request.scope[EXIT_STACK]
-    async with _received(http_request) as content:
+    async with _spool_body(http_request) as content:
         is_large = content.seek(0, os.SEEK_END) > _SMALL_BYTES
         content.seek(0)
         if not is_large:
             body = await parse(content)
-            await stack.enter_async_context(state.answers.taken(body.request_id))
+            await stack.enter_async_context(state.answers.acquire(body.request_id))
             return body
-        request_id = await _proven_request_id(http_request)
+        request_id = await _authorized_request_id(http_request)
         if request_id is None:
             # Parses it twice, because it must not take up memory while it waits for its turn.
-            async with _finding_questions.taken("anyone"):
+            async with _parse_slots.acquire("anyone"):
                 request_id = (await parse(content)).request_id
             content.seek(0)
-        await stack.enter_async_context(state.answers.taken(request_id))
+        await stack.enter_async_context(state.answers.acquire(request_id))
         # Until the reply is sent, because validating the body takes the most time and memory.
-        await stack.enter_async_context(state.large_bodies.taken())
+        await stack.enter_async_context(state.large_bodies.acquire())
         return await parse(content)
 
 
-async def _proven_request_id(http_request: HttpRequest) -> str | None:
+async def _authorized_request_id(http_request: HttpRequest) -> str | None:
     """The question in the address, if its token is there too. Works while the store is down."""
     query = http_request.query_params
     with contextlib.suppress(HitlError):
@@ -288,14 +288,14 @@ async def _proven_request_id(http_request: HttpRequest) -> str | None:
 
 
 @contextlib.asynccontextmanager
-async def _received(http_request: HttpRequest, bytes_of_files: int = 0) -> AsyncIterator[IO[bytes]]:
+async def _spool_body(http_request: HttpRequest, bytes_of_files: int = 0) -> AsyncIterator[IO[bytes]]:
     """Writes the body to a file, so that a slow client only takes up disk space."""
     max_body_bytes = state_of(http_request).settings.max_body_bytes
     error = too_large(max_body_bytes)
     if bytes_of_files:
         error = UploadTooLarge(
             f"The files in this form are too large in total, so the app stored none of them. The limit is "
-            f"{size_in_words(bytes_of_files)}. Send smaller files, or ask the app's operator to raise "
+            f"{format_size(bytes_of_files)}. Send smaller files, or ask the app's operator to raise "
             "FLYTE_HITL_MAX_UPLOAD_BYTES."
         )
     if declared_length(http_request) > max_body_bytes + bytes_of_files:
@@ -311,7 +311,7 @@ async def _received(http_request: HttpRequest, bytes_of_files: int = 0) -> Async
         yield content
 
 
-def _validated(kind: type[BodyT], fields: dict[str, Any]) -> BodyT:
+def _validate(kind: type[BodyT], fields: dict[str, Any]) -> BodyT:
     try:
         return kind.model_validate(fields)
     except ValidationError as error:
@@ -352,10 +352,10 @@ def _form_body(kind: type[FormT], pairs: Iterable[Pair]) -> FormT:
     if errors:
         found = list(errors.items())[:_MAX_ERRORS]
         raise InvalidAnswer(*(FieldError(field=name, reason=reason) for name, reason in found))
-    return _validated(kind, {**fields, "entries": FormEntries(answer), "secrets": frozenset(secrets)})
+    return _validate(kind, {**fields, "entries": FormEntries(answer), "secrets": frozenset(secrets)})
 
 
-def _urlencoded(content: IO[bytes]) -> list[Pair]:
+def _parse_urlencoded(content: IO[bytes]) -> list[Pair]:
     """Works like `parse_qsl`, which takes up to 200 bytes of memory for each `%`."""
 
     def decoded(text: bytes) -> str:
@@ -411,7 +411,9 @@ class _Parser(MultiPartParser):
         return form
 
 
-async def _parts(http_request: HttpRequest, content: IO[bytes], max_files: int) -> tuple[list[Pair], list[FilePart]]:
+async def _parse_multipart(
+    http_request: HttpRequest, content: IO[bytes], max_files: int
+) -> tuple[list[Pair], list[FilePart]]:
     async def chunks() -> AsyncGenerator[bytes, None]:
         while chunk := await in_thread(content.read, _CHUNK_BYTES):
             yield chunk
@@ -434,16 +436,20 @@ async def _parts(http_request: HttpRequest, content: IO[bytes], max_files: int) 
 
 _MAX_FILES = 200
 
-_receiving = Slots(4, MAX_WAITING)  # Each form takes up to `max_upload_bytes` on disk.
-_storing = Slots(2)  # Each form is split into as many temporary files as it contains.
+_receive_slots = Slots(4, MAX_WAITING)  # Each form takes up to `max_upload_bytes` on disk.
+_store_slots = Slots(2)  # Each form is split into as many temporary files as it contains.
 
 
 async def _read_form_with_files(
     kind: type[FormT], http_request: HttpRequest, request: Request, *, is_visible: bool
 ) -> FormT:
     max_upload_bytes, owner = state_of(http_request).settings.max_upload_bytes, request.request_id
-    async with _receiving.taken(owner), _received(http_request, max_upload_bytes) as content, _storing.taken(owner):
-        pairs, files = await _parts(http_request, content, _MAX_FILES)
+    async with (
+        _receive_slots.acquire(owner),
+        _spool_body(http_request, max_upload_bytes) as content,
+        _store_slots.acquire(owner),
+    ):
+        pairs, files = await _parse_multipart(http_request, content, _MAX_FILES)
         try:
             body = _form_body(kind, pairs)
             if body.request_id != request.request_id:

@@ -93,14 +93,14 @@ def listen(preferred_port: int | None, host: str = LOOPBACK) -> socket.socket:
     """Binds the port right away, so that no other process can take it in the meantime."""
     if preferred_port:
         try:
-            return _bound(host, preferred_port)
+            return _bind(host, preferred_port)
         except OSError:
             if host != LOOPBACK:
                 raise
-    return _bound(host, 0)
+    return _bind(host, 0)
 
 
-def _bound(host: str, port: int) -> socket.socket:
+def _bind(host: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     # asyncio only turns off Nagle's algorithm if the protocol is set. With it, replies take 40 ms longer.
     listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)

@@ -137,7 +137,7 @@ async def _preview(blobs: Blobs, attachment: Attachment) -> bytes | None:
     if attachment.preview is None:
         return None
     try:
-        return await blobs.whole(attachment.preview, _PREVIEW_BYTES)
+        return await blobs.read(attachment.preview, _PREVIEW_BYTES)
     except StoreError as error:
         logger.error("Can't read an attachment: %s", error)
         return None
@@ -190,7 +190,7 @@ async def _by_token_or_key(
 ) -> Request:
     if key is not None:
         token = await token_of_key(http_request, request_id, key, FILES)
-    return await state_of(http_request).service.opened(request_id, Credentials(token=token))
+    return await state_of(http_request).service.authorized_request(request_id, Credentials(token=token))
 
 
 _RequestByTokenOrKey = Annotated[Request, Depends(_by_token_or_key)]
@@ -229,7 +229,7 @@ async def attachment(
     if http_request.scope.get(HEAD_ONLY):
         return HttpResponse(status_code=status, headers=headers)
     # Reads the first chunk now, while the app can still reply with an error.
-    _, chunks = await peek(Blobs(state_of(http_request).service.store).parts(stored.digest, sent.start, sent.stop))
+    _, chunks = await peek(Blobs(state_of(http_request).service.store).stream(stored.digest, sent.start, sent.stop))
     return StreamingResponse(chunks, status_code=status, headers=headers)
 
 
@@ -244,7 +244,7 @@ async def table(http_request: HttpRequest, request: _RequestByTokenOrKey) -> Htt
     stored = request.question.table
     if stored is None:
         raise AttachmentNotFound("This question has no table to edit. Open its form.")
-    _, chunks = await peek(Blobs(state_of(http_request).service.store).parts(stored.digest, 0, stored.size))
+    _, chunks = await peek(Blobs(state_of(http_request).service.store).stream(stored.digest, 0, stored.size))
     headers = {**_HEADERS, "Content-Length": str(stored.size), "Accept-Ranges": "none"}
     return StreamingResponse(chunks, media_type=stored.media_type, headers=headers)
 

@@ -26,12 +26,12 @@ from .._events.deliveries import requests_in_message
 from .._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_ids, open_requests
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, is_derived_key
 from .._storage.records import Request, Response
-from .._text import clipped
+from .._text import truncate
 from .._types import SEALED
 from .._version import __version__
 from ..errors import AccessDenied, DamagedRecord, RequestNotFound
 from .bodies import Access
-from .rendering import answer_in_words, base_of, render
+from .rendering import base_of, format_answer, render
 from .state import EXIT_STACK, proof_of_app, responder_of, state_of, take_turn
 
 router = APIRouter(default_response_class=HTMLResponse, dependencies=[Depends(take_turn)])
@@ -104,14 +104,14 @@ def _given_key(connection: HTTPConnection) -> str | None:
     if key is None or not key.startswith(SEALED):
         return key
     with suppress(KeyError, DamagedRecord):
-        return Links(connection.cookies[_COOKIE]).unsealed("inbox", key)
+        return Links(connection.cookies[_COOKIE]).decrypt("inbox", key)
     return None
 
 
 def _private_query(connection: HTTPConnection, key: str) -> str:
     """A query that only opens the inbox in this browser. Send it `_with_cookie`."""
     secret = connection.cookies[_COOKIE] = connection.cookies.get(_COOKIE) or secrets.token_urlsafe(32)
-    return urlencode({"inbox": Links(secret).sealed("inbox", key)})
+    return urlencode({"inbox": Links(secret).encrypt("inbox", key)})
 
 
 def _with_cookie(connection: HTTPConnection, reply: Reply) -> Reply:
@@ -133,7 +133,7 @@ def to_next_question(connection: HTTPConnection, answered: str) -> RedirectRespo
     return RedirectResponse(f"{base_of(connection)}next?{query}", status_code=303)
 
 
-async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
+async def current_inbox(connection: HTTPConnection) -> Inbox | None:
     """Returns the inbox that a page belongs to, or `None` if it was opened without one.
 
     Raises:
@@ -147,7 +147,7 @@ async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
     elif key is None:
         return None
     else:
-        only = await _scoped(connection, (await state.service.links()).inbox_scope(key))
+        only = await _filter_for_scope(connection, (await state.service.links()).inbox_scope(key))
     later = await _request(connection, only, given.get("later"))
     answered = await _request(connection, only, given.get("answered"))
     response = None if answered is None else await state.service.response(answered)
@@ -155,7 +155,7 @@ async def opened_inbox(connection: HTTPConnection) -> Inbox | None:
     return Inbox(key=key, only=only, later=later, answered=pair)
 
 
-async def _scoped(connection: HTTPConnection, scope: str) -> InboxFilter:
+async def _filter_for_scope(connection: HTTPConnection, scope: str) -> InboxFilter:
     service = state_of(connection).service
     own = await requests_in_message(service.store, scope) or await service.markers.keyed(scope)
     return InboxFilter(scope=scope, own=own)
@@ -184,24 +184,24 @@ async def home(
     wait: Annotated[bool, Query(description="Open the next question as soon as it arrives.")] = False,
 ) -> HTMLResponse:
     """Lists the questions that are waiting for an answer. Without a key, explains what this app is."""
-    opened = await opened_inbox(http_request)
-    if opened is None:
+    current = await current_inbox(http_request)
+    if current is None:
         return await render(http_request, "home.html", version=__version__)
     state = state_of(http_request)
-    answered = "" if opened.answered is None else opened.answered[0].request_id
+    answered = "" if current.answered is None else current.answered[0].request_id
     links = await state.service.links()
-    key, search = links.inbox_key(opened.only.scope), Search(q=q.strip(), run=run, task=task)
-    more, version = 0, await _version(http_request, opened.only)
+    key, search = links.inbox_key(current.only.scope), Search(q=q.strip(), run=run, task=task)
+    more, version = 0, await _version(http_request, current.only)
     # Reading many answers takes time and memory, so inboxes take turns.
-    await http_request.scope[EXIT_STACK].enter_async_context(state.pages.taken(opened.only.scope))
+    await http_request.scope[EXIT_STACK].enter_async_context(state.pages.acquire(current.only.scope))
     rows: list[tuple[Request, Response | None, str]] = []
     if closed:
-        async for request, response in closed_requests(state.service, _PER_PAGE, opened.only):
-            answer = clipped(await in_thread(answer_in_words, response, request))
+        async for request, response in closed_requests(state.service, _PER_PAGE, current.only):
+            answer = truncate(await in_thread(format_answer, response, request))
             rows.append((request, response.model_copy(update={"value": None}), answer))
     else:
-        last = await _request(http_request, opened.only, after)
-        only = replace(opened.only, after=last, matches=search.matches if any(search) else None)
+        last = await _request(http_request, current.only, after)
+        only = replace(current.only, after=last, matches=search.matches if any(search) else None)
         found = await open_requests(state.service, _PER_PAGE, only)
         rows, more = [(each, None, "") for each in found.requests], found.more
         if state.ended_runs is not None:
@@ -209,11 +209,11 @@ async def home(
     reply = await render(
         http_request,
         "inbox.html",
-        inbox=opened,
-        private_query=_private_query(http_request, opened.key),
+        inbox=current,
+        private_query=_private_query(http_request, current.key),
         rows=[(*row, links.token(row[0].request_id)) for row in rows],
         more=more,
-        has_runs=opened.only.scope == ALL_RUNS,
+        has_runs=current.only.scope == ALL_RUNS,
         search=search,
         is_filtered=any(search),
         is_first_page=after is None,
@@ -222,7 +222,7 @@ async def home(
         is_closed=closed,
         opens_next=wait,
         version=version,
-        state_query=urlencode({"scope": opened.only.scope, "key": derive_key(key, STATE), "answered": answered}),
+        state_query=urlencode({"scope": current.only.scope, "key": derive_key(key, STATE), "answered": answered}),
         proof=proof_of_app(key, http_request),
     )
     return _with_cookie(http_request, reply)
@@ -233,24 +233,24 @@ async def next_question(
     http_request: HttpRequest, inbox: Key = None, later: RequestId = None, answered: RequestId = None
 ) -> RedirectResponse:
     """Redirects to the next open question of an inbox, or to the inbox if there is none."""
-    opened = await opened_inbox(http_request)
-    if opened is None:
+    current = await current_inbox(http_request)
+    if current is None:
         raise AccessDenied("This link doesn't open an inbox. Copy the whole link again.")
     state = state_of(http_request)
-    only = replace(opened.only, after=opened.later)
-    answered_query = f"&{urlencode({'answered': answered})}" if opened.answered else ""
+    only = replace(current.only, after=current.later)
+    answered_query = f"&{urlencode({'answered': answered})}" if current.answered else ""
     deadline = asyncio.get_running_loop().time() + _NEXT_SECONDS
     while True:
         found = await open_requests(state.service, 1, only)
         if found.requests:
             token = (await state.service.links()).token(found.requests[0].request_id)
             page = Access(request_id=found.requests[0].request_id, token=token).page
-            page += f"&{_private_query(http_request, opened.key)}{answered_query}"
-            page += f"&later={opened.later.request_id}" if opened.later else ""
+            page += f"&{_private_query(http_request, current.key)}{answered_query}"
+            page += f"&later={current.later.request_id}" if current.later else ""
             return _with_cookie(http_request, RedirectResponse(base_of(http_request) + page, status_code=303))
-        if not opened.answered or asyncio.get_running_loop().time() > deadline:
-            wait = "" if opened.later else "&wait=true"  # Don't reopen the questions that were skipped.
-            return RedirectResponse(f"{base_of(http_request)}?{opened.query}{answered_query}{wait}", status_code=303)
+        if not current.answered or asyncio.get_running_loop().time() > deadline:
+            wait = "" if current.later else "&wait=true"  # Don't reopen the questions that were skipped.
+            return RedirectResponse(f"{base_of(http_request)}?{current.query}{answered_query}{wait}", status_code=303)
         await asyncio.sleep(0.1)
 
 
@@ -262,7 +262,7 @@ async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "",
         raise AccessDenied("The key in this address doesn't match the inbox. Open the inbox's link again.")
     # Only now has the page that confirms the last answer loaded its styles and scripts.
     state_of(http_request).unconfirmed.discard(answered)
-    version = await _version(http_request, await _scoped(http_request, scope))
+    version = await _version(http_request, await _filter_for_scope(http_request, scope))
     return InboxState(proof=proof_of_app(expected, http_request), version=version)
 
 

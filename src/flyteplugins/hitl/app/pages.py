@@ -13,7 +13,7 @@ from starlette.responses import HTMLResponse, RedirectResponse
 from starlette.responses import Response as HttpResponse
 
 from .._concurrency import in_thread
-from .._events.answers import Check, PendingAnswers, closed
+from .._events.answers import Check, PendingAnswers, closed_error
 from .._events.reviews import form_to_fill
 from .._forms.form import Form
 from .._forms.values import InvalidValue
@@ -25,7 +25,7 @@ from .inbox import inbox_query, to_next_question
 from .problems import body_schema
 from .rendering import base_of
 from .reviews import review_page, submitted_decisions
-from .state import Candidate, Number, RequestByToken, state_of
+from .state import Number, RequestByToken, SubmissionNumber, state_of
 from .views import check_page, confirmation, form_page, outcome_page
 
 router = APIRouter(default_response_class=HTMLResponse)
@@ -37,21 +37,21 @@ _MEDIA_TYPES = ("application/x-www-form-urlencoded", "multipart/form-data")
 async def form(
     http_request: HttpRequest,
     request: RequestByToken,
-    candidate: Candidate = None,
+    submission: SubmissionNumber = None,
     item: Annotated[Number, Query(description="For a review: the item to show, from 1.")] = None,
     page: Annotated[Number, Query(description="For a review: the page of the list of items to show.")] = None,
     choice: Annotated[Number, Query(description="The choice to select in the form, from 1.")] = None,
 ) -> HttpResponse:
     """Shows an open question as a form, or a closed one with its outcome. Never answers the question."""
     state = state_of(http_request)
-    candidates = state.service.pending_answers(request)
+    pending_answers = state.service.pending_answers(request)
     response = await state.service.response(request)
     if response is None and state.ended_runs is not None:
         state.ended_runs.check_soon(request)
     # The answer that the reader has sent, if the workflow validates answers.
-    own = None if candidate is None else await candidates.check(candidate)
+    own = None if submission is None else await pending_answers.check(submission)
     if own is not None:
-        own = await _with_value(candidates, own)
+        own = await _with_value(pending_answers, own)
     if response is None:
         if own is not None and own.is_open:
             return await check_page(http_request, request, own, is_own=True)
@@ -65,7 +65,7 @@ async def form(
             pending_from = latest.response.responder if latest is not None and is_checking else None
             return await form_page(http_request, request, rejected=own, pending_from=pending_from, choice=choice)
         if latest is not None and is_checking:
-            return await check_page(http_request, request, await _with_value(candidates, latest), is_own=False)
+            return await check_page(http_request, request, await _with_value(pending_answers, latest), is_own=False)
     is_accepted = own is not None and response is not None and own.response.nonce == response.nonce
     if is_accepted and inbox_query(http_request):
         return to_next_question(http_request, request.request_id)
@@ -75,24 +75,24 @@ async def form(
         sent = await in_thread(Form(request.question.answer_schema).text, own.response.value)
         error = " ".join(["The workflow rejected it.", *(error.reason for error in own.errors)])
         if response is not None and own.is_open:
-            error = closed(request, response).detail
+            error = closed_error(request, response).detail
     decisions = await submitted_decisions(http_request, request, response, page)
     return await outcome_page(http_request, request, response, error=error, sent=sent, decisions=decisions)
 
 
-async def _with_value(candidates: PendingAnswers, check: Check) -> Check:
-    return replace(check, response=await candidates.answer(check))
+async def _with_value(pending_answers: PendingAnswers, check: Check) -> Check:
+    return replace(check, response=await pending_answers.answer(check))
 
 
 @router.post("/edit", summary="Add, remove or move a row of a form", openapi_extra=body_schema(EditForm, *_MEDIA_TYPES))
 async def edit(http_request: HttpRequest) -> HttpResponse:
     """Returns the form with the typed entries after adding, removing or moving a row. Stores nothing."""
     body = await read_form_as(EditForm, http_request)
-    request = await state_of(http_request).service.opened(body.request_id, body.page_proof)
+    request = await state_of(http_request).service.authorized_request(body.request_id, body.page_credentials)
     typed = body
     if body.action is not None:
         try:
-            entries = await in_thread(form_to_fill(request).acted, body.entries, body.action)
+            entries = await in_thread(form_to_fill(request).apply_action, body.entries, body.action)
         except InvalidValue as error:
             raise InvalidAnswer(FieldError(field="action", reason=str(error))) from None
         typed = body.model_copy(update={"entries": entries})
@@ -115,14 +115,14 @@ async def submit(http_request: HttpRequest) -> HttpResponse:
     """
     body = await read_form_as(FormBody, http_request)
     http_request.state.attempt = FormAttempt(body=body)
-    request = await state_of(http_request).service.opened(body.request_id, body.proof)
-    if body.proof.opens_pages:
+    request = await state_of(http_request).service.authorized_request(body.request_id, body.credentials)
+    if body.credentials.opens_pages:
         http_request.state.attempt = FormAttempt(body=body, request=request)
-    taken = await answer_with(http_request, request, body, body.entries, Channel.FORM)
-    if body.proof.opens_pages:
-        return confirmation(http_request, body, taken)
-    candidate = {"candidate": taken.number} if isinstance(taken, Check) else {}
-    query = urlencode({"response_path": body.response_path, **candidate})
+    result = await answer_with(http_request, request, body, body.entries, Channel.FORM)
+    if body.credentials.opens_pages:
+        return confirmation(http_request, body, result)
+    submission = {"submission": result.number} if isinstance(result, Check) else {}
+    query = urlencode({"response_path": body.response_path, **submission})
     return RedirectResponse(f"status/{request.request_id}?{query}", status_code=303)
 
 

@@ -210,7 +210,7 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
     if isinstance(attempt, FormAttempt) and not isinstance(error, AccessDenied):
         request, body = attempt.request, attempt.body
         if request is not None and isinstance(error, RequestClosed):
-            sent = await _sent(http_request, body, request)
+            sent = await _format_submitted(http_request, body, request)
             return await outcome_page(
                 http_request, request, error.response, error=error.public_detail, sent=sent, status=error.status
             )
@@ -225,7 +225,7 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
     return await render(http_request, "error.html", error.status, error=error, typed=typed, uploads=uploads)
 
 
-async def _sent(http_request: HttpRequest, body: FormBody, request: Request) -> str:
+async def _format_submitted(http_request: HttpRequest, body: FormBody, request: Request) -> str:
     """The sent answer as text, without secrets."""
     form = form_to_fill(request)
     try:
@@ -235,7 +235,7 @@ async def _sent(http_request: HttpRequest, body: FormBody, request: Request) -> 
         return "" if form.takes_secrets else "\n".join(text for _, text in body.entries)
     with contextlib.suppress(InvalidAnswer, StoreError):
         # With the names of uploaded files instead of their IDs.
-        value = await state_of(http_request).service.uploads.resolved(request.request_id, request.question, value)
+        value = await state_of(http_request).service.uploads.resolve(request.request_id, request.question, value)
     return await in_thread(form.text, value)
 
 

@@ -24,11 +24,11 @@ from .._concurrency import in_thread
 from .._content.markdown import render_markdown
 from .._events.links import derive_key
 from .._forms.field_type import FormField
-from .._forms.files import size_in_words
+from .._forms.files import format_size
 from .._forms.form import Form
 from .._forms.values import label_from_name
 from .._storage.records import Request, Response
-from .._text import clipped
+from .._text import truncate
 from .state import proof_of_app
 
 
@@ -90,8 +90,8 @@ def _first_line(prompt: str) -> str:
     return next(filter(None, lines), "")
 
 
-def answer_in_words(response: Response, request: Request) -> str:
-    return Form(request.question.answer_schema).words(response.value).inline() if response.has_value(request) else ""
+def format_answer(response: Response, request: Request) -> str:
+    return Form(request.question.answer_schema).format(response.value).inline() if response.has_value(request) else ""
 
 
 def _template_of(field: FormField) -> str:
@@ -112,15 +112,15 @@ _template_names = frozenset(_environment.list_templates())
 _environment.filters.update(
     utc=_in_utc,
     first_line=_first_line,
-    answer_to=answer_in_words,
+    answer_to=format_answer,
     proposed_call=lambda request: Form(request.question.answer_schema).proposed_call(),
     key_for=derive_key,
-    spoken=label_from_name,
+    humanize=label_from_name,
     as_json=partial(json.dumps, ensure_ascii=False),
-    clipped=clipped,
+    shorten=truncate,
     visible_ends=_with_visible_ends,
     rounded=rounded,
-    bytes=size_in_words,
+    bytes=format_size,
     template=_template_of,
 )
 

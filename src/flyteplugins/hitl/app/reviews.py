@@ -17,12 +17,12 @@ from starlette.responses import Response as HttpResponse
 
 from .._concurrency import in_thread
 from .._events.answers import Check
-from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided
+from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided_message
 from .._forms.field_type import FormattedValue
 from .._forms.form import Form
 from .._forms.values import ROOT, FormEntries, label_from_name
 from .._storage.records import Item, Request, Response
-from .._text import clipped
+from .._text import truncate
 from .._types import Status
 from ..errors import FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
@@ -84,13 +84,13 @@ def _decision_variables(
     if typed:
         entries = typed
     elif number in decided:
-        entries = form.filled(decided[number])
+        entries = form.fill(decided[number])
     else:
-        entries = form.blank() if item.initial is None else form.filled(item.initial.value)
+        entries = form.blank() if item.initial is None else form.fill(item.initial.value)
     field = form.field(entries, [(error.field, error.reason) for error in errors])
     return {
         "item": _item_view(form, item, number, decided),
-        "shown": item.shown if isinstance(item.shown, str) else _words(item.shown),
+        "shown": item.shown if isinstance(item.shown, str) else _format_item(item.shown),
         "field": field,
         "problems": problem_views(field, errors),
     }
@@ -135,7 +135,7 @@ def _title(shown: JsonValue) -> str:
     if isinstance(shown, str):
         return _one_line(shown.strip() or "(empty)")
     if isinstance(shown, dict):
-        short = [_words(each).text for each in shown.values() if isinstance(each, (str, int, float))]
+        short = [_format_item(each).text for each in shown.values() if isinstance(each, (str, int, float))]
         return _one_line(" · ".join(short[:3]) or "(empty)")
     return _one_line(json.dumps(shown, ensure_ascii=False))
 
@@ -143,16 +143,16 @@ def _title(shown: JsonValue) -> str:
 def _one_line(text: str) -> str:
     """Joins the lines of a text, and shortens the result."""
     flat = " · ".join(part for part in (each.strip() for each in text[: 4 * _MAX_TITLE].splitlines()) if part)
-    return clipped(flat, _MAX_TITLE)
+    return truncate(flat, _MAX_TITLE)
 
 
-def _words(value: JsonValue, label: str = "") -> FormattedValue:
+def _format_item(value: JsonValue, label: str = "") -> FormattedValue:
     if isinstance(value, dict) and value:
         return FormattedValue(
-            label=label, parts=tuple(_words(each, label_from_name(name)) for name, each in value.items())
+            label=label, parts=tuple(_format_item(each, label_from_name(name)) for name, each in value.items())
         )
     if isinstance(value, list) and value:
-        return FormattedValue(label=label, parts=tuple(map(_words, value)), is_list=True)
+        return FormattedValue(label=label, parts=tuple(map(_format_item, value)), is_list=True)
     if isinstance(value, bool):
         return FormattedValue(label=label, text="Yes" if value else "No")
     if value is None or value in ({}, []):
@@ -177,7 +177,7 @@ async def decide(http_request: HttpRequest) -> HttpResponse:
         review_state = await save_decisions(
             state_of(http_request).service,
             request,
-            body.proof,
+            body.credentials,
             () if body.withdraw else [([number], body.entries)],
             withdrawn=[number] if body.withdraw else (),
             responder=responder_of(http_request),
@@ -206,10 +206,10 @@ async def submit(http_request: HttpRequest) -> HttpResponse:
     """Submits the saved decisions as the answer, and redirects to the page that confirms it."""
     body, request = await _read(http_request)
     try:
-        taken = await submit_review(
+        result = await submit_review(
             state_of(http_request).service,
             request,
-            body.proof,
+            body.credentials,
             seen=-1 if body.seen is None else body.seen,
             comment=body.comment,
             responder=responder_of(http_request),
@@ -221,7 +221,7 @@ async def submit(http_request: HttpRequest) -> HttpResponse:
         reasons = [each.reason for each in error.errors] if isinstance(error, InvalidAnswer) else [error.detail]
         notice = " ".join(reasons[:5])
         return await review_page(http_request, request, typed=body, notice=notice, status=error.status)
-    return confirmation(http_request, body, taken)
+    return confirmation(http_request, body, result)
 
 
 async def review_page(
@@ -272,10 +272,10 @@ async def review_page(
             "decisions": decisions,
             "decided_count": len(review_state.decided),
             "seen": review_state.number,
-            "cannot_submit": undecided(undecided_count, review.count) if must_decide else None,
+            "cannot_submit": undecided_message(undecided_count, review.count) if must_decide else None,
             "notice": notice,
             "rejections": rejections,
-            "candidate": rejected and rejected.number,
+            "submission": rejected and rejected.number,
             "comment": comment if typed is None else typed.comment,
             "comment_errors": (),  # The notice shows them.
             "idempotency_key": (typed and typed.idempotency_key) or secrets.token_urlsafe(16),
@@ -306,7 +306,7 @@ async def _items_of_page(http_request: HttpRequest, request: Request, page: int)
 
 async def _read(http_request: HttpRequest) -> tuple[ReviewForm, Request]:
     body = await read_form_as(ReviewForm, http_request)
-    request = await state_of(http_request).service.opened(body.request_id, body.page_proof)
+    request = await state_of(http_request).service.authorized_request(body.request_id, body.page_credentials)
     review_of(request)
     http_request.state.attempt = FormAttempt(body=body, request=request)
     return body, request
@@ -424,12 +424,12 @@ async def progress(
         status=await service.status(request),
         count=review_of(request).count,
         seen=review_state.number,
-        decided=None if is_known else await in_thread(_in_short, request, review_state.decided),
+        decided=None if is_known else await in_thread(_summarize, request, review_state.decided),
     )
 
 
 @router.get("/{request_id}/like", summary="Find similar items")
-async def like(
+async def similar(
     http_request: HttpRequest,
     request: RequestByToken,
     item: Annotated[int, Query(ge=0, le=1_000_000, description="The number of the item, from 0.")] = 0,
@@ -439,15 +439,15 @@ async def like(
 
 
 @router.post("/progress", summary="Save review decisions", openapi_extra=body_schema(ProgressBody, "application/json"))
-async def keep(http_request: HttpRequest) -> SavedDecisions:
+async def save_progress(http_request: HttpRequest) -> SavedDecisions:
     """Saves decisions while the review is open. The workflow gets them when someone submits the review."""
     service = state_of(http_request).service
     body = await read_json_as(ProgressBody, http_request)
-    request = await service.opened(body.request_id, body.proof)
+    request = await service.authorized_request(body.request_id, body.credentials)
     review_state = await save_decisions(
         service,
         request,
-        body.proof,
+        body.credentials,
         [(each.items, each.sent_value) for each in body.decisions],
         withdrawn=body.withdrawn,
         responder=responder_of(http_request),
@@ -456,11 +456,11 @@ async def keep(http_request: HttpRequest) -> SavedDecisions:
     return SavedDecisions(request_id=request.request_id, seen=review_state.number, decided=len(review_state.decided))
 
 
-def _in_short(request: Request, decided: Mapping[int, JsonValue]) -> dict[int, str]:
+def _summarize(request: Request, decided: Mapping[int, JsonValue]) -> dict[int, str]:
     form = decision_form(request)
     has_buttons = form.field(form.blank()).sends
 
     def short(value: JsonValue) -> str:
-        return form.filled(value).one(ROOT) or "" if has_buttons else _one_line(form.text(value))
+        return form.fill(value).one(ROOT) or "" if has_buttons else _one_line(form.text(value))
 
     return {number: short(value) for number, value in sorted(decided.items())}

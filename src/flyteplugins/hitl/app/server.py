@@ -22,7 +22,7 @@ from starlette.routing import Mount, Route, Router
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
-from .._concurrency import in_thread, run_to_end
+from .._concurrency import in_thread, run_sync
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
 from .._settings import Settings
@@ -209,7 +209,7 @@ class EmbeddedServer(_Server):
         log = logging.getLogger("uvicorn.error")
         log.addFilter(is_relevant)
         try:
-            run_to_end(self.serve(sockets=sockets))
+            run_sync(self.serve(sockets=sockets))
         finally:
             log.removeFilter(is_relevant)
 

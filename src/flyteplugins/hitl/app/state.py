@@ -83,26 +83,26 @@ Number = Annotated[int | None, BeforeValidator(_number), WithJsonSchema({"type":
 
 Token = Annotated[str | None, Query(description="The token of the question's link.")]
 ResponsePath = Annotated[str | None, Query(description="Accepted instead of `token`.")]
-Candidate = Annotated[Number, Query(description="The number of an answer that the workflow validates.")]
+SubmissionNumber = Annotated[Number, Query(description="The number of an answer that the workflow validates.")]
 
 
 async def take_turn(connection: HTTPConnection) -> None:
     """Waits until the request may read the answer to the question in its address, which may be long."""
     request_id = connection.path_params.get("request_id") or connection.query_params.get("answered")
     if request_id:
-        await connection.scope[EXIT_STACK].enter_async_context(state_of(connection).reads.taken(request_id))
+        await connection.scope[EXIT_STACK].enter_async_context(state_of(connection).reads.acquire(request_id))
 
 
 async def _by_token(connection: HTTPConnection, request_id: str, token: Token = None) -> Request:
     await take_turn(connection)
-    return await state_of(connection).service.opened(request_id, Credentials(token=token))
+    return await state_of(connection).service.authorized_request(request_id, Credentials(token=token))
 
 
 async def _by_token_or_path(
     connection: HTTPConnection, request_id: str, token: Token = None, response_path: ResponsePath = None
 ) -> Request:
-    proof = Credentials(token=token, response_path=response_path)
-    return await state_of(connection).service.opened(request_id, proof)
+    credentials = Credentials(token=token, response_path=response_path)
+    return await state_of(connection).service.authorized_request(request_id, credentials)
 
 
 RequestByToken = Annotated[Request, Depends(_by_token)]

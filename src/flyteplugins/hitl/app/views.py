@@ -16,7 +16,7 @@ from pydantic import JsonValue
 from starlette.requests import HTTPConnection
 from starlette.responses import HTMLResponse, RedirectResponse
 
-from .._concurrency import in_thread, within
+from .._concurrency import in_thread, with_timeout
 from .._content.markdown import render_markdown
 from .._events.answers import Check
 from .._events.deliveries import deliveries_of
@@ -26,13 +26,13 @@ from .._forms.field_type import FormattedValue, FormField
 from .._forms.files import UPLOAD_ID
 from .._forms.form import Form
 from .._forms.values import FormEntries
-from .._storage.records import Delivery, Request, Response, Uploaded
-from .._text import clipped
+from .._storage.records import Delivery, Request, Response, UploadRecord
+from .._text import truncate
 from .._types import Change
 from ..errors import FieldError, StoreError
 from .bodies import Access, FormBody
 from .files import load_attachments
-from .inbox import inbox_query, opened_inbox, to_next_question
+from .inbox import current_inbox, inbox_query, to_next_question
 from .rendering import base_of, markup
 from .state import state_of
 
@@ -48,7 +48,7 @@ async def _load_question(connection: HTTPConnection, request: Request, access: A
     attachments = await load_attachments(connection, request, access.token or "")
     deliveries: list[Delivery] = []
     with contextlib.suppress(StoreError, asyncio.TimeoutError):
-        deliveries = await within(_DELIVERIES_SECONDS, deliveries_of(state_of(connection).service.store, request))
+        deliveries = await with_timeout(_DELIVERIES_SECONDS, deliveries_of(state_of(connection).service.store, request))
 
     def variables() -> dict[str, Any]:
         images = tuple(
@@ -94,7 +94,7 @@ async def form_page(
     settings, initial = state_of(connection).settings, request.question.initial
     if rejected is not None:
         # Without an idempotency key, because the next answer is a new one.
-        entries = Form(request.question.answer_schema).filled(rejected.response.value)
+        entries = Form(request.question.answer_schema).fill(rejected.response.value)
         typed = FormBody(request_id=request.request_id, entries=entries, comment=rejected.response.comment)
         errors = rejected.errors
     uploads = {} if typed is None else await _uploads_in(connection, request, typed.entries)
@@ -103,8 +103,10 @@ async def form_page(
         form = Form(request.question.answer_schema)
         if typed is not None:
             entries = typed.entries
+        elif initial is not None:
+            entries = form.fill(initial.value)
         else:
-            entries = form.blank() if initial is None else form.filled(initial.value)
+            entries = form.blank()
         chosen = None if choice is None else dict(enumerate(form.choices(), 1)).get(choice)
         if chosen is not None:
             entries = form.with_choice(entries, chosen)
@@ -161,7 +163,7 @@ async def outcome_page(
             "response": response,
             "status": "timed_out" if response is None else response.status,
             "closed_at": request.deadline if response is None else response.responded_at,
-            "answer": None if response is None or not response.has_value(request) else _in_words(form, value),
+            "answer": None if response is None or not response.has_value(request) else _format_value(form, value),
             "is_long": form.kind in ("str", "json"),
             "has_secrets": form.takes_secrets,
             "changes": changes,
@@ -169,7 +171,7 @@ async def outcome_page(
             "files": _files_in(form, value),
             "successor": successor,
             "error": error,
-            "sent": sent and clipped(sent, _MAX_CHARACTERS),
+            "sent": sent and truncate(sent, _MAX_CHARACTERS),
             "decisions": decisions,
         }
 
@@ -186,7 +188,7 @@ async def check_page(connection: HTTPConnection, request: Request, check: Check,
 
     def variables() -> dict[str, Any]:
         form = Form(request.question.answer_schema)
-        answer = _in_words(form, check.response.value)
+        answer = _format_value(form, check.response.value)
         return {"check": check, "is_own": is_own, "answer": answer, "is_long": form.kind in ("str", "json")}
 
     return await render_question(connection, request, "check.html", variables)
@@ -201,10 +203,10 @@ async def render_question(
 ) -> HTMLResponse:
     """Renders a page of a question. Its variables are computed in another thread, because that may take a while."""
     access = await access_to(connection, request.request_id)
-    inbox = await opened_inbox(connection) if access.inbox else None
+    inbox = await current_inbox(connection) if access.inbox else None
     if inbox is not None and inbox.answered is not None:
         state_of(connection).unconfirmed.discard(inbox.answered[0].request_id)
-    async with state_of(connection).pages.taken(request.request_id):
+    async with state_of(connection).pages.acquire(request.request_id):
         question = await _load_question(connection, request, access)
 
         def html() -> str:
@@ -213,12 +215,12 @@ async def render_question(
         return HTMLResponse(await in_thread(html), status)
 
 
-def confirmation(connection: HTTPConnection, body: FormBody, taken: Response | Check) -> RedirectResponse:
+def confirmation(connection: HTTPConnection, body: FormBody, result: Response | Check) -> RedirectResponse:
     """Redirects to the page that confirms an accepted answer, or to the next question of the inbox."""
     state_of(connection).unconfirmed.add(body.request_id)
     page, inbox = body.page, inbox_query(connection)
-    if isinstance(taken, Check):
-        page += f"&candidate={taken.number}"
+    if isinstance(result, Check):
+        page += f"&submission={result.number}"
     elif inbox:
         return to_next_question(connection, body.request_id)
     return RedirectResponse(f"{base_of(connection)}{page}{inbox}", status_code=303)
@@ -251,36 +253,36 @@ async def access_to(connection: HTTPConnection, request_id: str) -> PageAccess:
     return PageAccess(request_id=request_id, token=token, inbox=inbox_query(connection))
 
 
-def _in_words(form: Form, value: JsonValue) -> FormattedValue:
+def _format_value(form: Form, value: JsonValue) -> FormattedValue:
     """Makes an answer readable, up to `_MAX_VALUES` values."""
     budget, characters_left = iter(range(_MAX_VALUES)), _MAX_CHARACTERS
 
     def shortened(words: FormattedValue) -> FormattedValue:
         nonlocal characters_left
-        text = clipped(words.text, max(characters_left, 100))
+        text = truncate(words.text, max(characters_left, 100))
         characters_left -= len(text)
-        return replace(words, label=clipped(words.label), text=text, parts=tuple(map(shortened, words.parts)))
+        return replace(words, label=truncate(words.label), text=text, parts=tuple(map(shortened, words.parts)))
 
     # Reviews and tables have short summaries, however many values they have.
-    words = shortened(form.words(value if form.kind in ("review", "frame") else _beginning(value, budget)))
+    words = shortened(form.format(value if form.kind in ("review", "frame") else _truncate(value, budget)))
     if next(budget, None) is not None:
         return words
     note = FormattedValue(text=f"… Only the first {_MAX_VALUES:,} values are shown.")
     return FormattedValue(parts=(*words.parts, note), is_list=words.is_list)
 
 
-def _beginning(value: JsonValue, budget: Iterator[int]) -> JsonValue:
+def _truncate(value: JsonValue, budget: Iterator[int]) -> JsonValue:
     if isinstance(value, dict):
-        return {name: _beginning(each, budget) for name, each in value.items() if next(budget, None) is not None}
+        return {name: _truncate(each, budget) for name, each in value.items() if next(budget, None) is not None}
     if isinstance(value, list):
-        return [_beginning(each, budget) for each in value if next(budget, None) is not None]
+        return [_truncate(each, budget) for each in value if next(budget, None) is not None]
     return value
 
 
 def problem_views(answer_field: FormField, errors: Sequence[FieldError]) -> list[dict[str, str | None]]:
     """The errors of a form. `label` and `anchor` lead to the field, if there is one."""
     # A field and one inside it can have the same path. The one that shows the error comes last, and wins.
-    fields = sorted(_labeled(answer_field), key=lambda labeled: bool(labeled[0].errors))
+    fields = sorted(_field_labels(answer_field), key=lambda labeled: bool(labeled[0].errors))
     places = {field.path: (label, field.name) for field, label in fields}
     places["comment"] = ("Comment", "comment")
     if answer_field.kind in ("object", "approval", "tool_call", "frame"):
@@ -292,28 +294,30 @@ def problem_views(answer_field: FormField, errors: Sequence[FieldError]) -> list
     ]
 
 
-def _labeled(field: FormField, trail: tuple[str, ...] = ()) -> Iterator[tuple[FormField, str]]:
+def _field_labels(field: FormField, trail: tuple[str, ...] = ()) -> Iterator[tuple[FormField, str]]:
     """All fields with labels that are unique across rows, such as “Line 2, Quantity”."""
     yield field, ", ".join(trail) or field.label
     for inner in (*field.members, *(member for row in field.rows for member in row.members)):
         if inner.path == field.path:
-            yield from _labeled(inner, trail)
+            yield from _field_labels(inner, trail)
         elif field.kind == "map":
-            yield from _labeled(inner, (*trail, inner.path.rpartition(".")[2].replace("~1", ".").replace("~0", "~")))
+            yield from _field_labels(
+                inner, (*trail, inner.path.rpartition(".")[2].replace("~1", ".").replace("~0", "~"))
+            )
         else:
             # “Line 2” says which list it belongs to, so the list's own label isn't needed. “Entry 2” doesn't.
             is_named = field.kind == "list" and field.noun != "entry"
-            yield from _labeled(inner, (*(trail[:-1] if is_named else trail), inner.label))
+            yield from _field_labels(inner, (*(trail[:-1] if is_named else trail), inner.label))
 
 
-async def _uploads_in(connection: HTTPConnection, request: Request, entries: FormEntries) -> dict[str, Uploaded]:
+async def _uploads_in(connection: HTTPConnection, request: Request, entries: FormEntries) -> dict[str, UploadRecord]:
     """The uploads that a form refers to, by ID. Leaves out those that can't be read right now."""
     if not Form(request.question.answer_schema).takes_files:
         return {}
     ids = [text for _, text in entries if UPLOAD_ID.fullmatch(text)][:_MAX_NAMED_UPLOADS]
     read = state_of(connection).service.uploads.read
     found = await asyncio.gather(*(read(request.request_id, each) for each in ids), return_exceptions=True)
-    return {each.upload_id: each for each in found if isinstance(each, Uploaded)}
+    return {each.upload_id: each for each in found if isinstance(each, UploadRecord)}
 
 
 async def _changes(connection: HTTPConnection, request: Request, response: Response | None) -> tuple[Change, ...]:
@@ -333,5 +337,5 @@ def _files_in(form: Form, value: JsonValue) -> list[JsonValue]:
     """The descriptions of the uploaded files in an answer."""
     found: list[JsonValue] = []
     if form.takes_files and value is not None:
-        form.mapped(value, {"file": found.append})
+        form.transform(value, {"file": found.append})
     return [each for each in found if isinstance(each, dict)]

@@ -12,7 +12,7 @@ from typing import Any
 import rich_click as click
 
 from .._concurrency import in_thread
-from .._events.answers import Check, Submission, already_closed, local_responder, reasons_in_words
+from .._events.answers import Check, Submission, cannot_cancel_error, format_errors, local_responder
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._forms.choices import VARIANT
@@ -120,11 +120,11 @@ async def cancel(session: Session, request_id: str, reason: str) -> int:
     request = await find_request(session, request_id)
     outcome = await session.service.settle(request)
     if outcome is not None:
-        return _fail_closed(session, request, already_closed(request, outcome))
+        return _fail_closed(session, request, cannot_cancel_error(request, outcome))
     responder = local_responder()
     outcome = await session.service.cancel(request, reason, channel=Channel.CLI, responder=responder)
     if outcome.status != "cancelled":  # Someone has just answered.
-        return _fail_closed(session, request, already_closed(request, outcome))
+        return _fail_closed(session, request, cannot_cancel_error(request, outcome))
     content = {"request_id": request.request_id, "outcome": outcome_as_json(request, outcome)}
     return session.terminal.result(content, f"Canceled “{clean_line(request.question.name)}”.")
 
@@ -163,8 +163,8 @@ async def _prompt_and_send(
 
 
 async def _send(session: Session, request: Request, submission: Submission, *, wait: bool) -> int:
-    proof = Credentials(token=(await session.service.links()).token(request.request_id))
-    result = await session.service.answer(request, proof, submission)
+    credentials = Credentials(token=(await session.service.links()).token(request.request_id))
+    result = await session.service.answer(request, credentials, submission)
     if isinstance(result, Check) and wait:
         result = await _wait_for_check(session, request, result)
     if isinstance(result, Check):
@@ -184,7 +184,7 @@ async def _send(session: Session, request: Request, submission: Submission, *, w
 
 async def _wait_for_check(session: Session, request: Request, check: Check) -> Response:
     """Waits until the workflow has accepted an answer. Raises `InvalidAnswer` if it is rejected."""
-    candidates = session.service.pending_answers(request)
+    pending_answers = session.service.pending_answers(request)
     session.terminal.note("Answer saved. Waiting for the workflow to check it.")
     while True:
         outcome = await session.service.settle(request)
@@ -192,7 +192,7 @@ async def _wait_for_check(session: Session, request: Request, check: Check) -> R
             if outcome.nonce == check.response.nonce:
                 return outcome
             raise RequestClosed("Your answer wasn't accepted: the question was closed before it was checked.", outcome)
-        latest = await candidates.check(check.number)
+        latest = await pending_answers.check(check.number)
         if latest is not None and not latest.is_open:
             raise InvalidAnswer(*latest.errors)
         await asyncio.sleep(_CHECK_INTERVAL_SECONDS)
@@ -263,7 +263,7 @@ class FormPrompter:
             raise _browser_only("A review")
         self._terminal = terminal
         self._form = Form(question.answer_schema)
-        self.entries = self._form.blank() if question.initial is None else self._form.filled(question.initial.value)
+        self.entries = self._form.blank() if question.initial is None else self._form.fill(question.initial.value)
         self.comment = comment
         prompt = "\n".join(f"  {line}".rstrip() for line in question.prompt.splitlines())
         terminal.note(f"{clean_line(question.name)}\n\n{prompt}\n")
@@ -291,7 +291,7 @@ class FormPrompter:
         whole = self._form.field(self.entries, [(error.field, error.reason) for error in errors])
         wrong = [field for field in whole.walk() if field.errors]
         general = [error for error in errors if error.field not in {field.path for field in wrong}]
-        for reason in reasons_in_words(general):
+        for reason in format_errors(general):
             self._terminal.note(f"✗ {clean_line(reason)}")
         for field in [whole] if general or not wrong else wrong:
             if field.path.count(".") > 1:
@@ -374,7 +374,7 @@ class FormPrompter:
         self._terminal.note(f"{clean_line(field.label)}: {len(field.rows)} so far")
         self._prompt_rows(field.rows)
         while self._current(field).can_add and click.confirm(f"Add {clean_line(field.noun)}?", default=False, err=True):
-            self.entries = self._form.acted(self.entries, f"add:{field.name}")
+            self.entries = self._form.apply_action(self.entries, f"add:{field.name}")
             self._prompt_rows(self._current(field).rows[-1:])
 
     def _prompt_optional(self, field: FormField) -> None:
@@ -384,14 +384,14 @@ class FormPrompter:
                 self.entries = self.entries.without_row(field.name, row.row)
             return
         if not field.rows:
-            self.entries = self._form.acted(self.entries, f"add:{field.name}")
+            self.entries = self._form.apply_action(self.entries, f"add:{field.name}")
         self._prompt_rows(self._current(field).rows)
 
     def _prompt_union(self, field: FormField) -> None:
         name = f"{field.name}.{VARIANT}"
         self._choose(field, name)
         variant = self.entries.one(name)
-        self.entries = self._form.acted(self.entries, f"show:{field.name}:{variant}")
+        self.entries = self._form.apply_action(self.entries, f"show:{field.name}:{variant}")
         self._prompt_rows([row for row in self._current(field).rows if row.row == variant])
 
     def _prompt_rows(self, rows: Sequence[FormRow]) -> None:

@@ -12,10 +12,10 @@ from typing import Any, Literal
 import rich_click as click
 from rich.text import Text
 
-from .._concurrency import in_daemon_thread, run_to_end, within
+from .._concurrency import in_daemon_thread, run_sync, with_timeout
 from .._events.links import SIGNING_KEY_PATH, Links
 from .._flyte.context import open_store
-from .._flyte.endpoint import Answering, Probed, probe
+from .._flyte.endpoint import ProbeResult, ServerKind, probe
 from .._settings import Settings, source_of, variable_of
 from .._storage.objects import folder_at, without_secrets
 from .._storage.records import SigningKey
@@ -73,7 +73,7 @@ def doctor(endpoint: str | None, store: str | None, as_json: bool) -> None:
     except HitlError as error:
         findings = {SETTINGS: Finding("failed", error.detail)}
     else:
-        run_to_end(checks.run())
+        run_sync(checks.run())
         findings = checks.findings
     is_ok = all(finding.state != "failed" for finding in findings.values())
     _print(terminal, settings, findings, is_ok=is_ok)
@@ -91,7 +91,7 @@ class _Doctor:
         self._address = endpoint or settings.endpoint
         self._address_source = "--endpoint" if endpoint else variable_of("endpoint") if settings.endpoint else "default"
         self._store: Store
-        self._app: Probed
+        self._app: ProbeResult
 
     async def run(self) -> None:
         await self._check(REACHABLE, self._open_store)
@@ -119,7 +119,7 @@ class _Doctor:
             self.findings[name] = Finding("skipped", "Not checked because of the problems above.")
             return
         try:
-            finding = await within(seconds, check())
+            finding = await with_timeout(seconds, check())
         except asyncio.TimeoutError:
             fix = "Check the network, proxies and disks."
             finding = Finding("failed", f"Timed out after {seconds:g} seconds.", fix)
@@ -173,7 +173,9 @@ class _Doctor:
         if key is None:
             return None
         links = Links(key.secret)
-        recorded = [each async for each in self._store.backend.listed("endpoints") if "/checked-" not in each["path"]]
+        recorded = [
+            each async for each in self._store.backend.list_objects("endpoints") if "/checked-" not in each["path"]
+        ]
         newest = sorted(recorded, key=lambda each: each["last_modified"])[-_MAX_SCRIPTS:]
         found = await asyncio.gather(*(script_app(self._store, each["path"], links) for each in newest))
         return next(filter(None, found), None)
@@ -187,9 +189,9 @@ class _Doctor:
             return Finding("skipped", detail)
         self._app = app = await probe(address)
         who = app.who.value.capitalize()
-        if app.who is Answering.OURS:
+        if app.who is ServerKind.OURS:
             return Finding("ok", address)
-        if app.who is Answering.SIGN_IN:
+        if app.who is ServerKind.SIGN_IN:
             detail = f"{who} answers at {address}. The app may be behind it."
             return Finding("warning", detail, "Pass the app's internal address with --endpoint.")
         fix = f"Start the app with `flyte hitl serve`, or check {self._address_source}."

@@ -21,8 +21,8 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from .._concurrency import in_thread, run_to_end
-from .._events.answers import Check, reasons_in_words
+from .._concurrency import in_thread, run_sync
+from .._events.answers import Check, format_errors
 from .._events.deliveries import deliveries_of
 from .._events.inbox import OpenRequests, open_requests
 from .._events.links import ALL_RUNS, FormLink, Links
@@ -84,13 +84,13 @@ _OUTCOMES = {
 def outcome_as_json(request: Request, outcome: Response) -> dict[str, Any]:
     """An outcome as JSON, with the same fields as in the app's JSON API."""
     content = outcome.model_dump(mode="json", include=_OUTCOME_FIELDS)
-    masked = Form(request.question.answer_schema).masked
+    masked = Form(request.question.answer_schema).mask_secrets
     return {**content, "value": masked(outcome.value) if outcome.has_value(request) else None}
 
 
 def check_as_json(check: Check) -> dict[str, Any]:
     return {
-        "candidate": check.number,
+        "submission": check.number,
         "state": check.state,
         "errors": [asdict(error) for error in check.errors],
         "responder": check.response.responder,
@@ -102,7 +102,7 @@ def short_answer(request: Request, outcome: Response) -> str:
     """The answer on one line, or an empty string if there is none."""
     if not outcome.has_value(request):
         return ""
-    return clean_line(Form(request.question.answer_schema).words(outcome.value).inline(), 200)
+    return clean_line(Form(request.question.answer_schema).format(outcome.value).inline(), 200)
 
 
 def describe_outcome(request: Request, outcome: Response) -> str:
@@ -113,7 +113,7 @@ def describe_outcome(request: Request, outcome: Response) -> str:
 
 
 def describe_ending(outcome: Response) -> str:
-    return f"{_OUTCOMES[outcome.status]}{_by(outcome)} {outcome.channel.in_words}"
+    return f"{_OUTCOMES[outcome.status]}{_by(outcome)} {outcome.channel.description}"
 
 
 def _by(response: Response) -> str:
@@ -267,7 +267,7 @@ def _complete_id(ctx: click.Context, _: click.Parameter, incomplete: str) -> lis
         return await asyncio.wait_for(open_requests(session.service, _MAX_COMPLETIONS), _COMPLETION_SECONDS)
 
     try:
-        requests = run_to_end(read()).requests
+        requests = run_sync(read()).requests
     except (HitlError, asyncio.TimeoutError):
         return []
     return [
@@ -431,7 +431,7 @@ async def _read_details(service: Service, request: Request) -> _Details:
 
 def _details_as_json(details: _Details) -> dict[str, Any]:
     request, question = details.request, details.request.question
-    masked = Form(question.answer_schema).masked
+    masked = Form(question.answer_schema).mask_secrets
     fallback, initial = question.on_timeout, question.initial
     return {
         **request.model_dump(mode="json", include=_REQUEST_FIELDS),
@@ -464,7 +464,9 @@ def _detail_lines(details: _Details, now: datetime) -> Iterator[str]:
     yield from (f"  {format_local(when)}  {event}" for when, event in _history(details))
     if details.deliveries:
         yield from ("", "Notifications")
-        yield from (f"  {format_local(each.attempted_at)}  {clean_line(each.in_words)}" for each in details.deliveries)
+        yield from (
+            f"  {format_local(each.attempted_at)}  {clean_line(each.description)}" for each in details.deliveries
+        )
 
 
 def _labeled_details(details: _Details, now: datetime) -> Iterator[tuple[str, str]]:
@@ -509,7 +511,7 @@ def _accepted_values(request: Request) -> str:
 def _history(details: _Details) -> Iterator[tuple[datetime, str]]:
     yield details.request.created_at, "Asked"
     for check in details.checks:
-        result = " ".join([f"{check.state}.", *reasons_in_words(check.errors)])
+        result = " ".join([f"{check.state}.", *format_errors(check.errors)])
         yield check.response.responded_at, f"Answer {check.number + 1}{_by(check.response)}: {clean_line(result)}"
     if details.outcome is not None:
         yield details.outcome.responded_at, describe_ending(details.outcome)

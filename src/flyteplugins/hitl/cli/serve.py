@@ -8,7 +8,7 @@ import sys
 
 import rich_click as click
 
-from .._concurrency import run_to_end
+from .._concurrency import run_sync
 from .._events.service import Service
 from .._flyte.context import open_store
 from .._printing import print_message
@@ -42,7 +42,7 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
 
         def print_address(address: str) -> None:
             content = {"endpoint": address, "store": None if service is None else service.store.url}
-            run_to_end(print_message(json.dumps(content) if as_json else address))
+            run_sync(print_message(json.dumps(content) if as_json else address))
 
         server.serve(service, settings, host=host, port=port, on_listening=print_address)
     except HitlError as error:

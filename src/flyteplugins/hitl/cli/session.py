@@ -16,8 +16,8 @@ from typing import Any, Literal, TextIO, TypeVar
 import rich_click as click
 from rich.console import Console
 
-from .._concurrency import run_to_end
-from .._events.answers import reasons_in_words
+from .._concurrency import run_sync
+from .._events.answers import format_errors
 from .._events.service import Service
 from .._flyte.context import open_store
 from .._settings import Settings, check_names, default_local_store
@@ -130,7 +130,7 @@ class Terminal:
         text = detail
         if isinstance(error, InvalidAnswer):
             content["errors"] = [asdict(each) for each in error.errors]
-            text = " ".join(reasons_in_words(error.errors))
+            text = " ".join(format_errors(error.errors))
         if outcome is not None:
             content["outcome"] = outcome
         print_error(content if self.as_json else f"{text} {outcome_text}".strip())
@@ -229,7 +229,7 @@ def command(
                 # The default handler would kill the process at once and leave the cursor hidden by the live table.
                 signal.signal(signal.SIGTERM, signal.default_int_handler)
             try:
-                code = run_to_end(function(Session.open(store, terminal), **arguments))
+                code = run_sync(function(Session.open(store, terminal), **arguments))
             except HitlError as error:
                 code = terminal.fail(error)
             except (KeyboardInterrupt, click.Abort):

@@ -46,7 +46,7 @@ __tracebackhide__ = True
 
 logger = logging.getLogger("flyteplugins.hitl")
 
-_LOOK_SECONDS = 0.01
+_POLL_SECONDS = 0.01
 """Time between checks of a question that is left open. It's in memory, so checking is cheap."""
 
 _MAX_ANSWERS = 100
@@ -179,7 +179,7 @@ class _Conversation:
     """The latest answer, while the workflow still has to validate it."""
     answers_left: int = _MAX_ANSWERS
 
-    def reply_in_words(self) -> str:
+    def describe_reply(self) -> str:
         value = "<hidden>" if self.question.has_secrets else short_repr(self.reply.value)
         return f"The answer {value} to “{self.question.name}”"
 
@@ -243,12 +243,12 @@ class AnsweringRuntime(Runtime):
             if conversation.pending is not None and check is not None:
                 errors = await check(conversation.pending.response)
                 with self._recording_failure():
-                    await self._judge(conversation, conversation.pending, errors)
+                    await self._record_verdict(conversation, conversation.pending, errors)
             elif conversation.reply.action == "time out":
                 with self._recording_failure():
                     self._time_out(conversation.question)
             else:
-                await asyncio.sleep(_LOOK_SECONDS)
+                await asyncio.sleep(_POLL_SECONDS)
         return outcome
 
     async def show(self, link: FormLink, response: Response) -> None:
@@ -326,9 +326,9 @@ class AnsweringRuntime(Runtime):
             self._check_acceptance(conversation)
         return ()
 
-    async def _judge(self, conversation: _Conversation, pending: Check, errors: Sequence[FieldError]) -> None:
+    async def _record_verdict(self, conversation: _Conversation, pending: Check, errors: Sequence[FieldError]) -> None:
         """Stores the result of `validate=`. After a rejection, gives the next answer."""
-        verdict = await self.service.pending_answers(conversation.link.request).judge(pending.number, errors)
+        verdict = await self.service.pending_answers(conversation.link.request).record_verdict(pending.number, errors)
         conversation.pending = None
         if verdict.accepted:
             self._check_acceptance(conversation)
@@ -349,13 +349,13 @@ class AnsweringRuntime(Runtime):
         if not conversation.reply.is_rejected:
             reasons = "".join(f"\n    {error.field}: {error.reason}" for error in errors)
             raise WrongAnswer(
-                f"{conversation.reply_in_words()} was rejected:{reasons}\n"
+                f"{conversation.describe_reply()} was rejected:{reasons}\n"
                 "If your test expects this, use `in_turn(rejected(bad), good)`."
             )
 
     def _check_acceptance(self, conversation: _Conversation) -> None:
         if conversation.reply.is_rejected:
-            raise WrongAnswer(f"{conversation.reply_in_words()} was accepted, but the test expects a rejection.")
+            raise WrongAnswer(f"{conversation.describe_reply()} was accepted, but the test expects a rejection.")
 
 
 async def _submitted_value(spec: AnswerSpec[Any], value: Any, request: Request, uploads: Uploads) -> Any:

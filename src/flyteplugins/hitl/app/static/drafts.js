@@ -65,7 +65,7 @@ class Draft {
     const { fields } = this;
     const names = new Set(fields.map((field) => field.name));
     if ([...texts.keys()].some((name) => !names.has(name))) return false;
-    const isFixed = (field) => field.type === "hidden" && field.name !== "idempotency_key" && !field.closest("[data-moment]");
+    const isFixed = (field) => field.type === "hidden" && field.name !== "idempotency_key" && !field.closest("[data-datetime]");
     const fixed = fields.filter(isFixed).map((field) => [field.name, field.value]);
     const fixedNames = new Set(fixed.map(([name]) => name));
     if (JSON.stringify(fixed) !== JSON.stringify(entries.filter(([name]) => fixedNames.has(name)))) return false;

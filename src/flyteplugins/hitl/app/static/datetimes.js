@@ -108,7 +108,7 @@ function made(tag, name, text = "") {
 }
 
 function prepareMoments() {
-  for (const field of document.querySelectorAll("[data-moment]:not(.is-local)")) {
+  for (const field of document.querySelectorAll("[data-datetime]:not(.is-local)")) {
     field.classList.add("is-local");
     new MomentField(field);
   }
