@@ -17,6 +17,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Itera
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from contextvars import Context
+from functools import partial
 from itertools import islice
 from random import SystemRandom
 from types import FrameType
@@ -97,11 +98,12 @@ def _thread_pool(process: int) -> ThreadPoolExecutor:
 
 async def in_thread(work: Callable[..., T], *arguments: Any) -> T:
     """Works like `asyncio.to_thread`, but runs the work in this thread if the interpreter can't start new ones."""
+    call = partial(contextvars.copy_context().run, work, *arguments)
     try:
-        running = _thread_pool(os.getpid()).submit(contextvars.copy_context().run, work, *arguments)
+        running = asyncio.get_running_loop().run_in_executor(_thread_pool(os.getpid()), call)
     except RuntimeError:
         return work(*arguments)
-    return await asyncio.wrap_future(running)
+    return await running
 
 
 async def in_daemon_thread(work: Callable[..., T], *arguments: Any) -> T:

@@ -471,7 +471,7 @@ def _rows_of(frame: Any) -> list[dict[str, Any]]:
         return list(frame.iter_rows(named=True))
     if not frame.columns.is_unique:
         raise InvalidParameter("`items` has several columns with the same name. Rename them.")
-    has_labels = any(frame.index.names) or frame.index.infer_type != "integer"
+    has_labels = any(frame.index.names) or frame.index.inferred_type != "integer"
     if has_labels and not set(frame.index.names) & set(frame.columns):
         frame = frame.reset_index()
     return list(frame.astype(object).where(frame.notna(), None).to_dict("records"))
