@@ -15,6 +15,7 @@ from urllib.parse import urlencode, urlsplit
 
 import httpx
 
+from .._concurrency import in_thread
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, proof_on_port
 from .._settings import Settings, variable_of
 from .._storage.objects import without_secrets
@@ -125,8 +126,12 @@ async def _fetch(url: str, seconds: float) -> httpx.Response:
     if host.endswith(".localhost"):
         # Browsers know that these names mean this machine. Python on Linux often does not.
         url, headers["Host"] = url.replace(host, "127.0.0.1", 1), urlsplit(url).netloc
-    # The certificates that this machine trusts, such as a company's own.
-    context = ssl.create_default_context()
+    # The certificates that this machine trusts, such as a company's own. Loading them takes 40 ms.
+    context = (
+        await in_thread(ssl.create_default_context)
+        if urlsplit(url).scheme == "https"
+        else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    )
     async with httpx.AsyncClient(verify=context, trust_env=not is_local, timeout=seconds) as client:
         try:
             return await asyncio.wait_for(client.get(url, headers=headers), seconds)
