@@ -169,9 +169,9 @@ def test_a_question_can_be_answered_later(site: Site, client: httpx.Client) -> N
 
 
 def test_a_long_inbox_has_pages_and_a_search(site: Site, client: httpx.Client) -> None:
-    [first, *_] = ask(site, uuid.uuid4().hex, "first", *(f"q{number}" for number in range(51)), "second")
+    [first, *_] = ask(site, uuid.uuid4().hex, "first", *(f"q{number}" for number in range(26)), "second")
     page = Page(client.get(inbox_of(site, first)).text)
-    assert "53 questions are waiting" in page.text
+    assert "28 questions are waiting" in page.text
     assert titles(page) == ["First"]
 
     more = next(each for each in page.addresses() if "after=" in each)

@@ -36,7 +36,8 @@ from .state import EXIT_STACK, proof_of_app, responder_of, state_of, take_turn
 
 router = APIRouter(default_response_class=HTMLResponse, dependencies=[Depends(take_turn)])
 
-_PER_PAGE = 50
+_PER_PAGE = 25
+_MAX_CLOSED = 100
 _MAX_WORDS = 20
 _SEARCH_FROM = 10  # The page has a search and filters if there are this many questions.
 
@@ -196,7 +197,7 @@ async def home(
     await http_request.scope[EXIT_STACK].enter_async_context(state.pages.acquire(current.only.scope))
     rows: list[tuple[Request, Response | None, str]] = []
     if closed:
-        async for request, response in closed_requests(state.service, _PER_PAGE, current.only):
+        async for request, response in closed_requests(state.service, _MAX_CLOSED, current.only):
             answer = truncate(await in_thread(format_answer, response, request))
             rows.append((request, response.model_copy(update={"value": None}), answer))
     else:
@@ -217,7 +218,7 @@ async def home(
         search=search,
         is_filtered=any(search),
         is_first_page=after is None,
-        is_full=len(rows) == _PER_PAGE,
+        is_full=len(rows) == _MAX_CLOSED,
         has_search=any(search) or len(rows) + more >= _SEARCH_FROM,
         is_closed=closed,
         opens_next=wait,
