@@ -60,9 +60,12 @@ def test_app_matches_the_document_when_answering_a_question(
         ("token", link.token),
     ):
         restrict(document, name, value)
+    # Random calls rarely contain a valid answer.
+    valid = {"request_id": link.request_id, "response_path": link.response_path, "token": link.token, "value": 7}
+    document["paths"]["/submit/json"]["post"]["requestBody"]["content"]["application/json"]["example"] = valid
     # The document doesn't say which values a question accepts.
     options = ["--exclude-checks", "positive_data_acceptance", "--include-path-regex", "submit|status|form"]
-    options += ["--phases", "coverage,fuzzing"]
+    options += ["--phases", "examples,coverage,fuzzing"]
     run_schemathesis(document, site, tmp_path, *options)
     assert site.outcome(link) is not None, "no call answered the question"
 
