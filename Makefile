@@ -6,7 +6,10 @@ PYTHON ?= python3
 BIN := .venv/bin
 STAMPS := .cache/stamps
 
-.PHONY: help demo test coverage check format bench docs screenshots clean
+# Python compiles the modules that are used, and keeps the result. pip would compile all of them, which takes a minute.
+unexport PYTHONDONTWRITEBYTECODE
+
+.PHONY: pytest help demo test coverage check format bench docs screenshots clean
 
 help: ## Lists the targets.
 	@grep -hE '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## (.*)/  make \1\t\2/' | expand -t 22
@@ -16,7 +19,9 @@ demo: $(STAMPS)/package ## Runs an example that asks a question.
 	@$(BIN)/python examples/human_in_the_loop.py
 
 test: ## Runs all checks and tests.
-	@$(MAKE) --no-print-directory --jobs=3 check $(STAMPS)/azurite $(STAMPS)/tools
+	@$(MAKE) --no-print-directory --jobs=3 check pytest
+
+pytest: $(STAMPS)/azurite $(STAMPS)/tools
 	@echo "Running all tests: unit, integration (real stores and servers), acceptance (whole processes, a browser)."
 	@scripts/run-tests
 
@@ -68,7 +73,7 @@ $(STAMPS)/package: $(BIN)/python pyproject.toml
 
 $(STAMPS)/test: $(BIN)/python pyproject.toml
 	@echo "Installing the package and what tests, checks and documentation need into .venv."
-	@$(BIN)/python -m pip install --quiet --editable . --group test --group check --group docs
+	@$(BIN)/python -m pip install --quiet --no-compile --editable . --group test --group check --group docs
 	@mkdir -p $(STAMPS) && touch $(STAMPS)/package $(STAMPS)/docs $@
 
 $(STAMPS)/docs: $(STAMPS)/package

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import gc
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -26,6 +27,11 @@ vars(_transports)["create_ssl_context"] = functools.cache(httpx.create_ssl_conte
 
 # A shell makes background jobs ignore Ctrl-C, and the scripts under test would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_collection_finish() -> None:
+    # Otherwise, each garbage collection would go through all imported libraries again.
+    gc.freeze()
 
 
 @pytest.fixture(scope="session")
