@@ -225,7 +225,10 @@ def read_objects(url: str) -> dict[str, bytes]:
     """Returns all objects by path. In a folder, this includes temporary files."""
     if "://" not in url:
         files = [path for path in Path(url).rglob("*") if path.is_file()]
-        return {str(path.relative_to(url)): path.read_bytes() for path in files}
+        try:
+            return {str(path.relative_to(url)): path.read_bytes() for path in files}
+        except FileNotFoundError:  # The app has just removed a temporary file.
+            return read_objects(url)
     objects = open_store(url)
     return {entry["path"]: bytes(objects.get(entry["path"]).bytes()) for page in objects.list() for entry in page}
 
