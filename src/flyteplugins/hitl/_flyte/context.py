@@ -123,7 +123,7 @@ def context_of_only_task() -> contextvars.Context | None:
     code = AsyncFunctionTaskTemplate.execute.__code__
     frames = [each.cr_frame for each in gc.get_objects() if type(each) is CoroutineType and each.cr_code is code]
     running = [frame.f_locals for frame in frames if frame is not None]
-    if len(running) != 1 or not {"ctx", "tctx"} <= running[0].keys():
+    if len(running) != 1 or not {"ctx", "tctx"} <= set(running[0]):
         return None
     found = contextvars.copy_context()
     found.run(running[0]["ctx"].replace_task_context(running[0]["tctx"]).__enter__)
