@@ -88,8 +88,19 @@ def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path
         b"GET /?" + b"x&" * 50_000 + b" HTTP/1.1\r\n\r\n",
         b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n" * 10_000,
         b"POST /submit/json HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX: " + b"x" * 1_000_000,
+        b"GET /health HTTP/1.1\r\n" + b"X: x\r\n" * 1_000 + b"\r\n",
+        b"GET /health HTTP/1.1\r\nCookie: " + b"x=x;" * 1_000 + b"\r\n\r\n",
+        b"GET /health?" + b"x&" * 1_000 + b" HTTP/1.1\r\n\r\n",
     ],
-    ids=["a long header", "a long address", "many requests at once", "a long trailer"],
+    ids=[
+        "a long header",
+        "a long address",
+        "many requests at once",
+        "a long trailer",
+        "many headers",
+        "many cookies",
+        "many parameters",
+    ],
 )
 def test_oversized_head_is_rejected(app: LocalApp, sent: bytes) -> None:
     reply = reply_to(app, sent)

@@ -20,8 +20,8 @@ from flyte.io import File
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from tests.support.pages import Page, parse_problem
-from tests.support.proxies import Fault, matching
-from tests.support.sites import ALWAYS, FaultySite, Question, Site, running_site
+from tests.support.proxies import Fault, fault_proxy, matching
+from tests.support.sites import ALWAYS, UNKNOWN_ID, FaultySite, Question, Site, running_site
 from tests.support.stores import RunningStore, use_env
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
@@ -229,6 +229,72 @@ def test_one_question_cannot_take_all_connections(broken: FaultySite, route: str
         assert next(as_completed([threads.submit(call) for _ in range(33)])).result().status_code == 429
         assert site.client.get(other.form_url).status_code == 200
         broken.proxy.clear()
+
+
+@pytest.mark.parametrize("route", ["form", "status", "submit"])
+def test_requests_without_a_link_share_one_queue(broken: FaultySite, route: str) -> None:
+    site, link = broken.site, broken.site.ask()
+    broken.proxy.fail(matching("GET", "a" * 10), Fault.delay(60), ALWAYS)
+
+    def call(request_id: str, token: str = "") -> int:
+        if route == "submit":
+            return site.send_json(link, True, request_id=request_id, token=token).status_code
+        return site.client.get(f"/{route}/{request_id}?token={token}").status_code
+
+    with ThreadPoolExecutor(33) as threads:
+        calls = [threads.submit(call, "a" * 25 + last) for last in "bcdefghijkl" * 3]
+        assert next(as_completed(calls)).result() == 429
+        assert (call(link.request_id), call(link.request_id, link.token)) == (429, 200)
+        broken.proxy.clear()
+
+
+def test_requests_of_clients_that_hang_up_do_not_pile_up(s3_server: RunningStore, tmp_path: Path) -> None:
+    with (
+        fault_proxy(s3_server.port) as proxy,
+        use_env(proxy.environment(s3_server)),
+        running_site(s3_server.fresh(), tmp_path) as site,
+    ):
+        proxy.fail(matching("GET", "a" * 10), Fault.delay(60), ALWAYS)
+        statuses = set()
+        for _ in range(25):
+            for _ in range(20):
+                begun(site, f"GET /table/{UNKNOWN_ID} HTTP/1.1\r\n\r\n".encode()).close()
+            statuses.add(site.client.get("/health").status_code)
+        proxy.clear()
+        assert statuses == {200, 503}
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_uploads_to_a_closed_question_do_not_all_load_its_answer(site: Site) -> None:
+    link = site.ask(str, max_characters=3 * MB)
+    site.answer(link, "x" * 3 * MB)
+    before = reset_peak_memory(site)
+    with ExitStack() as stack:
+        clients = [stack.enter_context(begun_upload(site, link, 1)) for _ in range(50)]
+        assert {client.recv(12) for client in clients} == {b"HTTP/1.1 409"}
+    assert memory_of(site) - before < 100 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_forms_with_files_wait_for_their_turn_before_they_are_parsed(site: Site) -> None:
+    link, before = site.ask(tuple[File, str]), reset_peak_memory(site)
+    access = {"request_id": link.request_id, "token": link.token}
+    parts = {"value.1": (None, "😀" + "x" * 3 * MB)}
+    with ThreadPoolExecutor(24) as threads:
+        replies = threads.map(lambda _: site.client.post("/submit", params=access, data=access, files=parts), range(24))
+        assert {reply.status_code for reply in replies} == {422}
+    assert memory_of(site) - before < 150 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_short_bodies_with_many_values_use_little_memory(site: Site) -> None:
+    before = reset_peak_memory(site)
+    body = f'{{"request_id": "x", "value": [{"[[[[[[[[[]]]]]]]]]," * 3_000}0]}}'
+    sent = f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+    with ExitStack() as stack:
+        clients = [stack.enter_context(begun(site, sent)) for _ in range(100)]
+        assert {client.recv(12)[-3:] for client in clients} <= {b"404", b"429"}
+    assert memory_of(site) - before < 50 * MB
 
 
 def test_others_are_served_while_long_pages_are_rendered(site: Site) -> None:

@@ -22,7 +22,7 @@ def credentials(request: Request, links: Links, *, token: bool | None, path: boo
 @pytest.mark.parametrize(("token", "path"), [(True, None), (None, True), (True, True)])
 async def test_one_right_part_is_enough(service: Service, token: bool | None, path: bool | None) -> None:
     request, links = await create_request(service), await service.links()
-    credentials(request, links, token=token, path=path).check(request, links)
+    credentials(request, links, token=token, path=path).check(request.request_id, links)
 
 
 @pytest.mark.asyncio
@@ -30,7 +30,7 @@ async def test_one_right_part_is_enough(service: Service, token: bool | None, pa
 async def test_a_wrong_part_is_denied(service: Service, token: bool | None, path: bool | None) -> None:
     request, links = await create_request(service), await service.links()
     with pytest.raises(AccessDenied):
-        credentials(request, links, token=token, path=path).check(request, links)
+        credentials(request, links, token=token, path=path).check(request.request_id, links)
 
 
 @pytest.mark.asyncio

@@ -103,7 +103,10 @@ async def in_thread(work: Callable[..., T], *arguments: Any) -> T:
         running = asyncio.get_running_loop().run_in_executor(_thread_pool(os.getpid()), call)
     except RuntimeError:
         return work(*arguments)
-    return await running
+    try:
+        return await running
+    finally:
+        del running  # Its error refers to this frame, and that cycle would keep the arguments in memory.
 
 
 async def in_daemon_thread(work: Callable[..., T], *arguments: Any) -> T:

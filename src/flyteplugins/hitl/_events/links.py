@@ -238,12 +238,12 @@ class Credentials:
         """Whether the caller may see the question's pages. Call `check` first."""
         return self.token is not None
 
-    def check(self, request: Request, links: Links) -> None:
+    def check(self, request_id: str, links: Links) -> None:
         """Checks the credentials for a request. If there are two, both must be valid."""
         if self.response_path is not None:
-            links.check_response_path(request.response_path, self.response_path)
+            links.check_response_path(links.response_path(request_id), self.response_path)
         if self.response_path is None or self.token is not None:
-            links.check_token(request.request_id, self.token)
+            links.check_token(request_id, self.token)
 
 
 SIGNING_KEY_PATH = "keys/signing.json"

@@ -225,7 +225,7 @@ class Service:
 
     async def authorize(self, request: Request, credentials: Credentials) -> None:
         """Raises `AccessDenied` if the caller may not access the request."""
-        credentials.check(request, await self.links())
+        credentials.check(request.request_id, await self.links())
 
     async def response(self, request: Request) -> Response | None:
         """Reads the outcome of a request, or returns `None` while it is open."""

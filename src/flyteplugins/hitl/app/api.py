@@ -7,14 +7,14 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Any, Literal
 
-from fastapi import APIRouter, Depends
+from fastapi import APIRouter
 from pydantic import BaseModel, Field
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 
 from .._concurrency import with_timeout
 from .._events.answers import Check, CheckState, Submission
-from .._events.links import STATE
+from .._events.links import STATE, Credentials
 from .._forms.form import Form
 from .._storage.records import Request, Response, status_of
 from .._types import Channel, Status
@@ -24,9 +24,11 @@ from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
 from .state import (
     AppState,
-    RequestByTokenOrPath,
+    ResponsePath,
     SubmissionNumber,
+    Token,
     proof_of_app,
+    request_in_turn,
     responder_of,
     state_of,
     take_turn,
@@ -154,11 +156,16 @@ async def answer_with(
     return await state_of(http_request).service.answer(request, body.credentials, submission)
 
 
-@router.get("/status/{request_id}", summary="Get the state of a question", dependencies=[Depends(take_turn)])
+@router.get("/status/{request_id}", summary="Get the state of a question")
 async def status(
-    http_request: HttpRequest, request: RequestByTokenOrPath, submission: SubmissionNumber = None
+    http_request: HttpRequest,
+    request_id: str,
+    token: Token = None,
+    response_path: ResponsePath = None,
+    submission: SubmissionNumber = None,
 ) -> RequestState:
     """Returns whether a question is open, and its outcome if it isn't."""
+    request = await request_in_turn(http_request, request_id, Credentials(token=token, response_path=response_path))
     response, check, current = await _read_state(state_of(http_request), request, submission)
     outcome = None
     if response is not None:
@@ -209,7 +216,7 @@ async def state_for_page(
     proof = proof_of_app(token, http_request)
     state = state_of(http_request)
     try:
-        await with_timeout(_TURN_SECONDS, take_turn(http_request))
+        await with_timeout(_TURN_SECONDS, take_turn(http_request, request_id))
         request = await state.service.request(request_id)
         response, check, current = await _read_state(state, request, submission)
     except (StoreError, TooManyAnswers, asyncio.TimeoutError):

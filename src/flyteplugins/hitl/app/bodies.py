@@ -29,7 +29,6 @@ from .._storage.records import Request
 from ..errors import (
     BodyTooLarge,
     FieldError,
-    HitlError,
     InvalidAnswer,
     MalformedBody,
     MediaTypeRefused,
@@ -37,7 +36,7 @@ from ..errors import (
     StoreUnavailable,
     UploadTooLarge,
 )
-from .state import EXIT_STACK, MAX_WAITING, Number, state_of
+from .state import ANYONE, EXIT_STACK, MAX_WAITING, Number, queue_for, state_of
 
 
 class Access(BaseModel):
@@ -238,6 +237,7 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 # Bodies
 
 _SMALL_BYTES = 64 * 1024  # Larger bodies may take a second to validate.
+_SMALL_PARTS = 2_000  # Once parsed, each value takes up to 200 bytes, however short it is.
 
 _parse_slots = Slots(1, MAX_WAITING)  # Each large body takes up to 100 MB.
 
@@ -261,30 +261,26 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
     async with _spool_body(http_request) as content:
         is_large = content.seek(0, os.SEEK_END) > _SMALL_BYTES
         content.seek(0)
+        is_large = is_large or sum(map(content.read().count, b"[{,&")) > _SMALL_PARTS
+        content.seek(0)
         if not is_large:
             body = await parse(content)
-            await stack.enter_async_context(state.answers.acquire(body.request_id))
+            queue = await queue_for(http_request, body.request_id, body.credentials)
+            await stack.enter_async_context(state.answers.acquire(queue))
             return body
-        request_id = await _authorized_request_id(http_request)
-        if request_id is None:
+        query = http_request.query_params
+        queue = await queue_for(http_request, query.get("request_id", ""), Credentials(token=query.get("token")))
+        if queue == ANYONE:
             # Parses it twice, because it must not take up memory while it waits for its turn.
-            async with _parse_slots.acquire("anyone"):
-                request_id = (await parse(content)).request_id
+            async with _parse_slots.acquire(ANYONE):
+                body = await parse(content)
+                queue = await queue_for(http_request, body.request_id, body.credentials)
+                del body
             content.seek(0)
-        await stack.enter_async_context(state.answers.acquire(request_id))
+        await stack.enter_async_context(state.answers.acquire(queue))
         # Until the reply is sent, because validating the body takes the most time and memory.
         await stack.enter_async_context(state.large_bodies.acquire())
         return await parse(content)
-
-
-async def _authorized_request_id(http_request: HttpRequest) -> str | None:
-    """The question in the address, if its token is there too. Works while the store is down."""
-    query = http_request.query_params
-    with contextlib.suppress(HitlError):
-        links = await state_of(http_request).service.links()
-        links.check_token(query.get("request_id", ""), query.get("token"))
-        return query["request_id"]
-    return None
 
 
 @contextlib.asynccontextmanager
@@ -444,8 +440,9 @@ async def _read_form_with_files(
     kind: type[FormT], http_request: HttpRequest, request: Request, *, is_visible: bool
 ) -> FormT:
     max_upload_bytes, owner = state_of(http_request).settings.max_upload_bytes, request.request_id
+    # Until the reply is sent, because parsed forms must not pile up in memory.
+    await http_request.scope[EXIT_STACK].enter_async_context(_receive_slots.acquire(owner))
     async with (
-        _receive_slots.acquire(owner),
         _spool_body(http_request, max_upload_bytes) as content,
         _store_slots.acquire(owner),
     ):

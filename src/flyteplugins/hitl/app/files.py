@@ -7,6 +7,7 @@ import json
 import logging
 import re
 from collections.abc import Callable
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from typing import Annotated, Any
 from urllib.parse import quote
@@ -20,7 +21,7 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 from starlette.responses import StreamingResponse
 
-from .._concurrency import in_thread
+from .._concurrency import Slots, in_thread
 from .._content.markdown import render_markdown
 from .._events.links import Credentials, derive_key
 from .._events.uploads import UNKNOWN_TYPE, check_size, file_field, peek, safe_name
@@ -29,7 +30,7 @@ from .._storage.records import Attachment, Request, StoredFile
 from ..errors import AttachmentNotFound, FieldError, InvalidAnswer, StoreError
 from .bodies import declared_length
 from .rendering import base_of
-from .state import FILES, HEAD_ONLY, Number, RequestByTokenOrPath, Token, state_of, token_of_key
+from .state import EXIT_STACK, FILES, HEAD_ONLY, Number, RequestByTokenOrPath, Token, state_of, token_of_key
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -287,6 +288,8 @@ def requested_range(size: int, header: str | None) -> range | None:
 
 # Uploads
 
+_check_slots = Slots(4, per_owner=64)
+
 
 class UploadedFile(BaseModel):
     """An uploaded file."""
@@ -314,7 +317,11 @@ async def upload(
 ) -> UploadedFile:
     """Stores a file and returns its ID. The question stays open until you answer with that ID."""
     state = state_of(http_request)
+    # If the question is closed, the error contains its answer, which may be long. Then the turn lasts until the reply.
+    turn = await http_request.scope[EXIT_STACK].enter_async_context(AsyncExitStack())
+    await turn.enter_async_context(_check_slots.acquire(request.request_id))
     await state.service.check_open(request)
+    await turn.aclose()
     found = file_field(request.question, field)
     if found is None:
         reason = "The question has no such field for a file. Send `value`, or a name such as `value.scan`."

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Annotated, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
-from fastapi import APIRouter, Depends, Query
+from fastapi import APIRouter, Query
 from pydantic import BaseModel
 from starlette.exceptions import HTTPException
 from starlette.requests import HTTPConnection
@@ -34,7 +34,7 @@ from .bodies import Access
 from .rendering import base_of, format_answer, render
 from .state import EXIT_STACK, proof_of_app, responder_of, state_of, take_turn
 
-router = APIRouter(default_response_class=HTMLResponse, dependencies=[Depends(take_turn)])
+router = APIRouter(default_response_class=HTMLResponse)
 
 _PER_PAGE = 25
 _MAX_CLOSED = 100
@@ -134,8 +134,11 @@ def to_next_question(connection: HTTPConnection, answered: str) -> RedirectRespo
     return RedirectResponse(f"{base_of(connection)}next?{query}", status_code=303)
 
 
-async def current_inbox(connection: HTTPConnection) -> Inbox | None:
+async def current_inbox(connection: HTTPConnection, *, takes_turn: bool = True) -> Inbox | None:
     """Returns the inbox that a page belongs to, or `None` if it was opened without one.
+
+    Args:
+        takes_turn: Whether to wait for a turn before reading the last answer. A request can only have one turn.
 
     Raises:
         AccessDenied: The key is wrong, or the person has to sign in.
@@ -151,6 +154,8 @@ async def current_inbox(connection: HTTPConnection) -> Inbox | None:
         only = await _filter_for_scope(connection, (await state.service.links()).inbox_scope(key))
     later = await _request(connection, only, given.get("later"))
     answered = await _request(connection, only, given.get("answered"))
+    if answered is not None and takes_turn:
+        await take_turn(connection, answered.request_id)
     response = None if answered is None else await state.service.response(answered)
     pair = None if answered is None or response is None else (answered, response)
     return Inbox(key=key, only=only, later=later, answered=pair)

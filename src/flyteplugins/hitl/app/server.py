@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import logging
 import math
 import secrets
 import signal
 import socket
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -45,6 +47,9 @@ SILENT_SECONDS = 15.0
 """A client that sends and reads nothing is disconnected after one or two of these periods."""
 
 _MAX_HEAD_BYTES = 64 * 1024
+_MAX_HEAD_PARTS = 500  # Headers, cookies and query parameters. Each takes 200 bytes of memory, however short it is.
+
+_M_MMAP_THRESHOLD = -3  # From glibc's `malloc.h`.
 
 
 def max_connections() -> int:
@@ -65,6 +70,7 @@ class Connection(HttpToolsProtocol):
 
     active_at = 0.0
     _head_bytes = 0
+    _head_parts = 0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -88,7 +94,21 @@ class Connection(HttpToolsProtocol):
         if not self._has_replied():
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
+        self._head_parts = 0
         super().on_message_begin()
+
+    def on_url(self, url: bytes) -> None:
+        self._count_parts(url.count(b"&"))
+        super().on_url(url)
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        self._count_parts(1 + value.count(b";"))
+        super().on_header(name, value)
+
+    def _count_parts(self, count: int) -> None:
+        self._head_parts += count
+        if self._head_parts > _MAX_HEAD_PARTS:
+            raise ValueError("too many headers, cookies or query parameters")
 
     def on_headers_complete(self) -> None:
         self._head_bytes = 0
@@ -148,6 +168,8 @@ class _Server(uvicorn.Server):
             proxy_headers=False,
             http=Connection,
             ws="none",
+            # A request keeps running after its client hangs up, so the limit on connections isn't enough.
+            limit_concurrency=2 * MAX_CONNECTIONS,
             # asyncio accepts this many connections at once, before it can close any of them.
             backlog=max_connections() // 4,
         )
@@ -224,6 +246,9 @@ def serve(
         port: 0 takes any free port.
         on_listening: Called with the app's address once it accepts connections.
     """
+    if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
+        # Otherwise, glibc keeps large freed blocks for each thread, which doubles the app's memory.
+        libc.mallopt(_M_MMAP_THRESHOLD, 1024 * 1024)
     if service is None:
         server = _Server(_app_without_store())
     else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import secrets
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Annotated
 
@@ -16,13 +17,16 @@ from .._events.links import Credentials, is_derived_key, proof_on_port
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
 from .._settings import Settings
-from .._storage.records import Request
-from ..errors import AccessDenied
+from .._storage.records import REQUEST_ID, Request
+from ..errors import AccessDenied, HitlError
 
 _MAX_NAME_CHARACTERS = 200
 
 MAX_WAITING = 32
 """Requests of one kind for one question. Without a limit, they could take all connections."""
+
+ANYONE = "anyone"
+"""The queue that all requests without valid credentials share."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,16 +90,28 @@ ResponsePath = Annotated[str | None, Query(description="Accepted instead of `tok
 SubmissionNumber = Annotated[Number, Query(description="The number of an answer that the workflow validates.")]
 
 
-async def take_turn(connection: HTTPConnection) -> None:
-    """Waits until the request may read the answer to the question in its address, which may be long."""
-    request_id = connection.path_params.get("request_id") or connection.query_params.get("answered")
-    if request_id:
-        await connection.scope[EXIT_STACK].enter_async_context(state_of(connection).reads.acquire(request_id))
+async def queue_for(connection: HTTPConnection, request_id: str, credentials: Credentials) -> str:
+    """The question's own queue if the credentials are valid, or else `ANYONE`. Only needs the cached signing key."""
+    if REQUEST_ID.fullmatch(request_id):
+        with suppress(HitlError):
+            credentials.check(request_id, await state_of(connection).service.links())
+            return request_id
+    return ANYONE
+
+
+async def take_turn(connection: HTTPConnection, queue: str) -> None:
+    """Waits until the request may read a stored answer, which may be long."""
+    await connection.scope[EXIT_STACK].enter_async_context(state_of(connection).reads.acquire(queue))
+
+
+async def request_in_turn(connection: HTTPConnection, request_id: str, credentials: Credentials) -> Request:
+    """Takes a turn, and then reads a question that the caller has access to."""
+    await take_turn(connection, await queue_for(connection, request_id, credentials))
+    return await state_of(connection).service.authorized_request(request_id, credentials)
 
 
 async def _by_token(connection: HTTPConnection, request_id: str, token: Token = None) -> Request:
-    await take_turn(connection)
-    return await state_of(connection).service.authorized_request(request_id, Credentials(token=token))
+    return await request_in_turn(connection, request_id, Credentials(token=token))
 
 
 async def _by_token_or_path(

@@ -203,7 +203,7 @@ async def render_question(
 ) -> HTMLResponse:
     """Renders a page of a question. Its variables are computed in another thread, because that may take a while."""
     access = await access_to(connection, request.request_id)
-    inbox = await current_inbox(connection) if access.inbox else None
+    inbox = await current_inbox(connection, takes_turn=False) if access.inbox else None
     if inbox is not None and inbox.answered is not None:
         state_of(connection).unconfirmed.discard(inbox.answered[0].request_id)
     async with state_of(connection).pages.acquire(request.request_id):
