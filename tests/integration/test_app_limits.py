@@ -345,6 +345,7 @@ def test_stalled_uploads_use_little_memory(s3_server: RunningStore, tmp_path: Pa
         assert memory_of(site) - before < 100 * MB
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_simultaneous_requests_share_a_large_question(site: Site) -> None:
     link = site.ask(Annotated[str, Field(max_length=3 * MB)], initial="x" * 3 * MB, show=b"\0" * 100)
     before = reset_peak_memory(site)
