@@ -102,12 +102,20 @@ def test_a_restarted_script_uses_another_port_if_its_port_is_taken(run: str, tmp
     assert again.lines[-1] == "answer 10"
 
 
+def interrupt(script: RunningScript) -> int:
+    """Presses Ctrl-C, twice if needed: `flyte.run` waits without a timeout, so it misses signals to other threads."""
+    script.send(signal.SIGINT)
+    try:
+        return script.wait(within=30)
+    except AssertionError:
+        return script.stop(signal.SIGINT)
+
+
 def test_an_interrupted_script_closes_its_question(run: str, tmp_path: Path) -> None:
     with restartable(run, home=tmp_path) as script:
         link = script.link()
         deadline_in(script)
-        script.send(signal.SIGINT)
-        assert script.wait() != 0
+        assert interrupt(script) != 0
     outcome = outcome_of(tmp_path, link)
     assert outcome is not None
     assert (outcome["status"], outcome["channel"]) == ("cancelled", "run_ended")
@@ -125,7 +133,7 @@ def test_an_interrupted_script_closes_its_question(run: str, tmp_path: Path) -> 
 def test_only_the_last_run_with_a_name_closes_their_question(run: str, tmp_path: Path) -> None:
     with restartable(run, home=tmp_path) as first, restartable(run, home=tmp_path) as second:
         assert deadline_in(first) == deadline_in(second)
-        first.stop(signal.SIGINT)
+        interrupt(first)
         assert outcome_of(tmp_path, second.link()) is None
-        second.stop(signal.SIGINT)
+        interrupt(second)
         assert outcome_of(tmp_path, second.link()) is not None
