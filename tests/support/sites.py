@@ -29,7 +29,8 @@ import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.links import ALL_RUNS, Credentials
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._forms.values import ROOT, FormEntries
+from flyteplugins.hitl._forms.field_type import FormEntries
+from flyteplugins.hitl._forms.validation import ROOT
 from flyteplugins.hitl._settings import Settings
 from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.app.embedded import EmbeddedApp

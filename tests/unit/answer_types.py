@@ -9,9 +9,9 @@ from jsonschema import Draft202012Validator
 from jsonschema.validators import extend
 from pydantic import JsonValue
 
-from flyteplugins.hitl._forms.field_type import FormField
-from flyteplugins.hitl._forms.spec import AnswerSpec, spec_for
-from flyteplugins.hitl._forms.values import ROOT, FormEntries, InvalidValue
+from flyteplugins.hitl._forms.answer_spec import AnswerSpec, spec_for
+from flyteplugins.hitl._forms.field_type import FormEntries, FormField
+from flyteplugins.hitl._forms.validation import ROOT, InvalidValue
 
 Pairs = dict[str, str] | list[tuple[str, str]]
 

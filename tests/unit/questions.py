@@ -14,9 +14,10 @@ from flyteplugins.hitl._events.history import RequestHistory
 from flyteplugins.hitl._events.links import Credentials
 from flyteplugins.hitl._events.reviews import ReviewState, chunk_refs, split_items
 from flyteplugins.hitl._events.service import Service
+from flyteplugins.hitl._forms.answer_spec import AnswerSpec, spec_for
 from flyteplugins.hitl._forms.containers import review_schema
-from flyteplugins.hitl._forms.spec import AnswerSpec, spec_for
-from flyteplugins.hitl._forms.values import ROOT, FormEntries
+from flyteplugins.hitl._forms.field_type import FormEntries
+from flyteplugins.hitl._forms.validation import ROOT
 from flyteplugins.hitl._storage.records import (
     Fallback,
     Initial,

@@ -15,7 +15,8 @@ from hypothesis import strategies as st
 from flyteplugins.hitl._events.answers import MAX_COMMENT_CHARACTERS, Submission, is_resend
 from flyteplugins.hitl._events.links import Credentials
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._forms.values import ROOT, FormEntries
+from flyteplugins.hitl._forms.field_type import FormEntries
+from flyteplugins.hitl._forms.validation import ROOT
 from flyteplugins.hitl._storage.records import Request, Response
 from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl._types import Channel

@@ -11,7 +11,7 @@ from pydantic import SecretStr
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._forms.arguments import Parameters
+from flyteplugins.hitl._forms.tool_arguments import Parameters
 from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow.terminal import TerminalReply, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer

@@ -396,7 +396,7 @@ async def edit(
         ```
     """
     # Imported here to keep `import flyteplugins.hitl` fast.
-    from ._forms.spec import infer_type
+    from ._forms.python_types import infer_type
 
     try:
         event = await new_event.aio(

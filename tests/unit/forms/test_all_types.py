@@ -11,8 +11,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from flyteplugins.hitl._forms.spec import AnswerSpec, spec_for
-from flyteplugins.hitl._forms.values import ROOT, FormEntries, InvalidValue
+from flyteplugins.hitl._forms.answer_spec import AnswerSpec, spec_for
+from flyteplugins.hitl._forms.field_type import FormEntries
+from flyteplugins.hitl._forms.validation import ROOT, InvalidValue
 from tests.support.shapes import JSON, SHAPES, plain_json
 from tests.unit.answer_types import schema_errors
 

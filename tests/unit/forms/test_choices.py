@@ -16,7 +16,7 @@ from pydantic import BaseModel, Field, SecretStr
 from flyteplugins.hitl import Approval, ReasonRequired
 from flyteplugins.hitl._forms.choices import has_plain_labels, parse_decision
 from flyteplugins.hitl._forms.form import Form
-from flyteplugins.hitl._forms.values import InvalidValue
+from flyteplugins.hitl._forms.validation import InvalidValue
 from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
 from tests.support.shapes import Add, Cat, Colour, Dog, Expression, Item, Mode, Odd, Pet, Rank, Tree
 from tests.unit.answer_types import AnswerForm, form_data, is_same

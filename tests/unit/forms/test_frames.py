@@ -28,7 +28,7 @@ from flyteplugins.hitl._forms.frames import (
     read_changes,
     table_of,
 )
-from flyteplugins.hitl._forms.values import InvalidValue, format_path
+from flyteplugins.hitl._forms.validation import InvalidValue, format_path
 from flyteplugins.hitl._types import FrameChange
 from flyteplugins.hitl.errors import DamagedRecord, InvalidParameter
 from tests.unit.frames import TEXT, ZONE, pandas_frames, polars_frames, sent_changes

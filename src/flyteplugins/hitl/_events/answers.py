@@ -16,9 +16,9 @@ from typing import Any, Literal
 from pydantic import JsonValue, ValidationError
 
 from .._concurrency import in_daemon_thread, jitter
+from .._forms.field_type import FormEntries
 from .._forms.form import Form
-from .._forms.schema import too_long
-from .._forms.values import ROOT, FormEntries, InvalidValue, ValidationProblem, format_path, label_from_name
+from .._forms.validation import ROOT, InvalidValue, ValidationProblem, format_path, label_from_name, too_long
 from .._storage.records import (
     Heartbeat,
     PendingAnswer,

@@ -14,8 +14,7 @@ from pydantic import JsonValue
 from .._concurrency import gather_limited, in_thread
 from .._forms.containers import decision_schema
 from .._forms.form import Form
-from .._forms.schema import validation_budget
-from .._forms.values import MAX_CHANGE_PARTS, MAX_PROBLEMS, count_parts
+from .._forms.validation import MAX_CHANGE_PARTS, MAX_PROBLEMS, count_parts, validation_budget
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
 from .._types import Change, Channel

@@ -19,7 +19,7 @@ from .._concurrency import Slots, gather_limited, in_thread
 from .._forms.files import UPLOAD_ID, FileField, format_media_types, format_size
 from .._forms.form import Form
 from .._forms.frames import FrameTable, read_changes
-from .._forms.values import MAX_PROBLEMS, ROOT, InvalidValue
+from .._forms.validation import MAX_PROBLEMS, ROOT, InvalidValue
 from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
 from .._storage.records import Question, StoredFile, UploadRecord
 from .._storage.store import Clock, Store, new_nonce

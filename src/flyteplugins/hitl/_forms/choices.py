@@ -14,32 +14,33 @@ from pydantic import JsonValue
 from .._text import quoted
 from .._types import KIND, LABELS, REASON_TO
 from .containers import GIVEN, ObjectType, OneFieldType, as_json, items_of, members_of, optional_field
-from .dates import EXACT
 from .field_type import (
     Choice,
     FieldContext,
     FieldType,
     FormattedValue,
+    FormEntries,
     FormField,
     FormRow,
+    Pair,
     TextType,
     Transforms,
+    nested_name,
     outline_of,
 )
-from .scalars import StrType
-from .schema import Node, check_count, validation_budget
-from .values import (
-    FormEntries,
+from .scalars import EXACT, StrType
+from .validation import (
     InvalidValue,
-    Pair,
+    Node,
     ValidationProblem,
     ValidationProblems,
+    check_count,
     describe,
     describe_kind,
     join_words,
     label_from_name,
-    nested_name,
     read_json,
+    validation_budget,
 )
 
 MAX_BUTTONS = 5

@@ -16,18 +16,28 @@ from pydantic import JsonValue
 
 from .._text import quoted
 from .._types import KEYS, KIND
-from .field_type import FieldContext, FieldType, FormattedValue, FormField, FormRow, Transforms, outline_of
-from .scalars import validate_unicode
-from .schema import Node, check_count, count_values
-from .values import (
+from .field_type import (
+    FieldContext,
+    FieldType,
+    FormattedValue,
     FormEntries,
-    InvalidValue,
+    FormField,
+    FormRow,
     Pair,
+    Transforms,
+    nested_name,
+    outline_of,
+)
+from .scalars import validate_unicode
+from .validation import (
+    InvalidValue,
+    Node,
     ValidationProblems,
+    check_count,
+    count_values,
     describe,
     describe_kind,
     join_words,
-    nested_name,
     parse_items,
     read_json,
 )

@@ -1,9 +1,11 @@
-"""The base classes of all field types, and the registry that finds the type for a schema."""
+"""The base classes of all field types, the form data that they read, and the fields that they build."""
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import ClassVar
@@ -12,8 +14,109 @@ from pydantic import JsonValue
 
 from .._types import KIND
 from ..errors import BodyTooLarge
-from .schema import Node
-from .values import ROOT, FormEntries, InvalidValue, Pair, Path, describe, format_path, nested_name
+from .validation import ROOT, InvalidValue, Node, Path, describe, format_path
+
+_ADDED_ROW = re.compile(r"n[0-9]{1,9}")
+
+Pair = tuple[str, str]
+"""The name and the text of one form entry."""
+
+
+class FormEntries:
+    """Submitted form data: an immutable list of names and texts.
+
+    A list field has one entry for each of its rows, whose text is the row's name: `("value.items", "0")`. The row's
+    own fields start with that name: `("value.items.0.price", "3")`.
+
+    The object tracks which names were read, so that unknown fields can be reported.
+    """
+
+    def __init__(self, pairs: Iterable[Pair]) -> None:
+        self._pairs = tuple(pairs)
+        self._read: set[str] = set()
+        self._read_as_one: set[str] = set()
+        self._skipped: set[str] = set()
+        self._texts: defaultdict[str, list[str]] = defaultdict(list)
+        for name, text in self._pairs:
+            self._texts[name].append(text)
+
+    def __iter__(self) -> Iterator[Pair]:
+        return iter(self._pairs)
+
+    def all(self, name: str) -> Sequence[str]:
+        self._read.add(name)
+        return self._texts.get(name, ())
+
+    def one(self, name: str) -> str | None:
+        """Returns the last text with this name."""
+        self._read_as_one.add(name)
+        texts = self.all(name)
+        return texts[-1] if texts else None
+
+    def rows(self, name: str) -> Sequence[str]:
+        """Returns the row names of a list field, without duplicates."""
+        return tuple(dict.fromkeys(filter(None, self.all(name))))
+
+    def require(self, name: str) -> None:
+        """Checks that a field was sent, even if it's empty."""
+        if name not in self._texts:
+            raise InvalidValue("This field is missing. To leave it empty, send it with an empty text.")
+
+    def skip(self, name: str) -> None:
+        """Ignores everything inside a field, such as the fields of a union type that wasn't selected."""
+        self._skipped.add(name)
+
+    def unread(self) -> Sequence[str]:
+        """Returns the names that were sent but never read."""
+        return [name for name in self._texts if name not in self._read and not self._is_skipped(name)]
+
+    def repeated(self) -> Sequence[str]:
+        """Returns the names that were sent several times but read as one text."""
+        return [name for name, texts in self._texts.items() if len(texts) > 1 and name in self._read_as_one]
+
+    def _is_skipped(self, name: str) -> bool:
+        while name and name not in self._skipped:
+            name = name.rpartition(".")[0]
+        return bool(name)
+
+    def with_row(self, name: str, more: Iterable[Pair] = ()) -> FormEntries:
+        """Appends a row to a list field, with the entries in `more`."""
+        return FormEntries((*self._pairs, (name, self.free_row(name)), *more))
+
+    def free_row(self, name: str) -> str:
+        """Returns an unused row name: `n0`, `n1`, … Plain numbers are reserved for the initial rows."""
+        taken = [int(row[1:]) for row in self.all(name) if _ADDED_ROW.fullmatch(row)]
+        return f"n{max(taken, default=-1) + 1}"
+
+    def without_row(self, name: str, row: str) -> FormEntries:
+        removed = f"{name}.{row}"
+        return FormEntries(
+            pair
+            for pair in self._pairs
+            if pair != (name, row) and pair[0] != removed and not pair[0].startswith(f"{removed}.")
+        )
+
+    def with_row_moved(self, name: str, row: str, steps: int) -> FormEntries:
+        """Moves a row up (negative `steps`) or down."""
+        rows = list(self.rows(name))
+        if row not in rows:
+            return self
+        place = rows.index(row)
+        rows.insert(min(max(place + steps, 0), len(rows) - 1), rows.pop(place))
+        return FormEntries((*(pair for pair in self._pairs if pair[0] != name), *((name, each) for each in rows)))
+
+
+def nested_name(name: str, step: str | int) -> str:
+    return f"{name}.{format_path([step])}"
+
+
+def path_of(name: str) -> Path:
+    return tuple(step.replace("~1", ".").replace("~0", "~") for step in name.split(".")[1:])
+
+
+def initial_row(name: str) -> int | None:
+    """Returns the index of an initial row by its name, or `None` for a row that was added."""
+    return int(name) if name.isascii() and name.isdigit() and len(name) < 10 else None
 
 
 class PageBudget:

@@ -11,10 +11,9 @@ from pydantic import JsonValue
 
 from .._types import KIND, MAX_BYTES, MEDIA_TYPES, Upload
 from .containers import OneFieldType, as_json, members_of
-from .field_type import FieldContext, FieldType, FormattedValue, FormField
+from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair
 from .scalars import sentence
-from .schema import Node
-from .values import FormEntries, InvalidValue, Pair, describe, join_words
+from .validation import InvalidValue, Node, describe, join_words
 
 UPLOAD_ID = re.compile(r"[a-z2-7]{26}")
 

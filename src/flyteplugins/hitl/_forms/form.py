@@ -14,24 +14,34 @@ from pydantic import JsonValue
 from .._types import KIND, Change
 from ..errors import BodyTooLarge
 from .choices import VARIANT, ApprovalType, ToolCallType
-from .field_type import Choice, FieldContext, FormattedValue, FormField, TextType, Transforms, field_type_of
+from .field_type import (
+    Choice,
+    FieldContext,
+    FormattedValue,
+    FormEntries,
+    FormField,
+    TextType,
+    Transforms,
+    field_type_of,
+    initial_row,
+    nested_name,
+    path_of,
+)
 from .files import FileField, FileType
 from .scalars import HIDDEN, SECRET_FORMAT, SecretType
-from .schema import Node, subschemas, validation_budget
-from .values import (
+from .validation import (
     MAX_CHANGE_PARTS,
     MAX_PARTS,
     ROOT,
-    FormEntries,
     InvalidValue,
+    Node,
     Path,
     ValidationProblem,
     count_parts,
     format_path,
-    initial_row,
-    nested_name,
-    path_of,
     sorted_json,
+    subschemas,
+    validation_budget,
 )
 
 T = TypeVar("T")

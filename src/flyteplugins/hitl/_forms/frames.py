@@ -24,14 +24,13 @@ from .._storage.records import Frozen
 from .._text import first_line, short_repr, truncate, type_of
 from .._types import KIND, FrameChange
 from ..errors import DamagedRecord, InvalidParameter
+from .answer_spec import AnswerSpec, ProvidedValue
 from .containers import members_of
-from .dates import parse_datetime
-from .field_type import FieldContext, FieldType, FormattedValue, FormField, field_type_of
+from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair, field_type_of
 from .form import Rows
-from .json_schema import OPEN_A_FRAME
-from .schema import Node
-from .spec import AnswerSpec, ProvidedValue
-from .values import MAX_CHANGE_PARTS, FormEntries, InvalidValue, Pair, ValidationProblems, parse_items, read_json
+from .python_types import OPEN_A_FRAME
+from .scalars import parse_datetime
+from .validation import MAX_CHANGE_PARTS, InvalidValue, Node, ValidationProblems, parse_items, read_json
 
 MAX_ROWS = 100_000
 """What a browser can scroll smoothly."""

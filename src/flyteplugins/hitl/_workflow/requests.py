@@ -30,11 +30,12 @@ from .._events.service import Service
 from .._events.uploads import store_table
 from .._flyte import context
 from .._flyte.report import notebook_card
+from .._forms.answer_spec import AnswerSpec, ProvidedValue, spec_for
 from .._forms.containers import review_schema
 from .._forms.form import check_sendable
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
-from .._forms.spec import AnswerSpec, ProvidedValue, as_python, spec_for
-from .._forms.values import ROOT, InvalidValue, format_path
+from .._forms.python_types import as_python
+from .._forms.validation import ROOT, InvalidValue, format_path
 from .._settings import Settings
 from .._storage.blobs import Blobs
 from .._storage.records import (

@@ -27,7 +27,7 @@ from .._flyte import context
 from .._flyte.env import APP_NAME
 from .._flyte.report import show_in_report
 from .._flyte.runs import EndedRuns
-from .._forms.spec import AnswerSpec
+from .._forms.answer_spec import AnswerSpec
 from .._printing import print_message
 from .._settings import Settings, check_names, default_local_store
 from .._storage.records import CheckedEndpoint, Endpoint, Request, Response

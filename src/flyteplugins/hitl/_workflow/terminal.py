@@ -21,9 +21,9 @@ from .._events.links import Credentials, FormLink
 from .._events.service import Service
 from .._flyte.report import REPORT_TAB
 from .._forms.choices import has_plain_labels, parse_decision
-from .._forms.field_type import Choice, FormField
+from .._forms.field_type import Choice, FormEntries, FormField
 from .._forms.form import Form
-from .._forms.values import ROOT, FormEntries, InvalidValue
+from .._forms.validation import ROOT, InvalidValue
 from .._printing import print_message
 from .._storage.objects import without_secrets
 from .._storage.records import Request, Response

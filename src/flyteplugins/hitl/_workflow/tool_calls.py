@@ -17,8 +17,8 @@ from .. import show
 from .._ask import Event, EventOptions, new_event, wait_or_close
 from .._concurrency import in_daemon_thread
 from .._flyte import context
-from .._forms.arguments import Parameters, strings_in, to_stable_json
-from .._forms.values import ROOT, label_from_name
+from .._forms.tool_arguments import Parameters, strings_in, to_stable_json
+from .._forms.validation import ROOT, label_from_name
 from .._printing import print_message
 from .._storage.records import CallResult, CallStart, DecidedBy, Initial, Record, RecordT, canonical_json
 from .._storage.store import new_nonce

@@ -22,9 +22,10 @@ from starlette.requests import Request as HttpRequest
 from .._concurrency import Slots, in_thread
 from .._events.links import Credentials
 from .._events.uploads import file_field
+from .._forms.field_type import FormEntries, Pair
 from .._forms.files import format_size
 from .._forms.form import MAX_FORM_FIELDS, Form
-from .._forms.values import MAX_CHANGE_PARTS, ROOT, FormEntries, Pair, read_json
+from .._forms.validation import MAX_CHANGE_PARTS, ROOT, read_json
 from .._storage.records import Request
 from ..errors import (
     BodyTooLarge,

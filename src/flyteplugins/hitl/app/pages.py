@@ -16,7 +16,7 @@ from .._concurrency import in_thread
 from .._events.answers import Check, PendingAnswers, closed_error
 from .._events.reviews import form_to_fill
 from .._forms.form import Form
-from .._forms.values import InvalidValue
+from .._forms.validation import InvalidValue
 from .._types import Channel
 from ..errors import FieldError, InvalidAnswer
 from .api import answer_with

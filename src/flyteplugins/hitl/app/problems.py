@@ -27,7 +27,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from .._concurrency import in_thread
 from .._events.reviews import form_to_fill
 from .._forms.files import UPLOAD_ID
-from .._forms.values import InvalidValue
+from .._forms.validation import InvalidValue
 from .._storage.records import Request
 from .._types import Channel, Status
 from ..errors import (

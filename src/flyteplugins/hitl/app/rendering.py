@@ -26,7 +26,7 @@ from .._events.links import derive_key
 from .._forms.field_type import FormField
 from .._forms.files import format_size
 from .._forms.form import Form
-from .._forms.values import label_from_name
+from .._forms.validation import label_from_name
 from .._storage.records import Request, Response
 from .._text import truncate
 from .state import proof_of_app

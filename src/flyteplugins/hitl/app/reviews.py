@@ -18,9 +18,9 @@ from starlette.responses import Response as HttpResponse
 from .._concurrency import in_thread
 from .._events.answers import Check
 from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided_message
-from .._forms.field_type import FormattedValue
+from .._forms.field_type import FormattedValue, FormEntries
 from .._forms.form import Form
-from .._forms.values import ROOT, FormEntries, label_from_name
+from .._forms.validation import ROOT, label_from_name
 from .._storage.records import Item, Request, Response
 from .._text import truncate
 from .._types import Status

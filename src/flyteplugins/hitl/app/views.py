@@ -22,10 +22,9 @@ from .._events.answers import Check
 from .._events.deliveries import deliveries_of
 from .._events.service import successor_of
 from .._events.uploads import changes_to_table
-from .._forms.field_type import FormattedValue, FormField
+from .._forms.field_type import FormattedValue, FormEntries, FormField
 from .._forms.files import UPLOAD_ID
 from .._forms.form import Form
-from .._forms.values import FormEntries
 from .._storage.records import Delivery, Request, Response, UploadRecord
 from .._text import truncate
 from .._types import Change

@@ -16,10 +16,10 @@ from .._events.answers import Check, Submission, cannot_cancel_error, format_err
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._forms.choices import VARIANT
-from .._forms.field_type import FormField, FormRow
+from .._forms.field_type import FormEntries, FormField, FormRow, path_of
 from .._forms.files import FileField
 from .._forms.form import Form
-from .._forms.values import ROOT, FormEntries, InvalidValue, label_from_name, path_of, read_json
+from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
 from .._storage.records import Request, Response
 from .._text import clean_line
 from .._types import Channel

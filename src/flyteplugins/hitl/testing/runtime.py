@@ -28,10 +28,11 @@ from .._events.links import Credentials, FormLink
 from .._events.service import Service
 from .._events.uploads import Uploads
 from .._events.waiter import CheckAnswer
+from .._forms.answer_spec import AnswerSpec, PydanticSpec
 from .._forms.form import Form
 from .._forms.frames import FrameSpec, FrameTable, is_frame_type, table_of
-from .._forms.spec import AnswerSpec, PydanticSpec, as_python
-from .._forms.values import ROOT
+from .._forms.python_types import as_python
+from .._forms.validation import ROOT
 from .._storage.objects import MemoryBackend
 from .._storage.records import Request, Response
 from .._storage.store import Store

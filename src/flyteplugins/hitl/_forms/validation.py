@@ -1,4 +1,4 @@
-"""Reads a stored JSON Schema, and checks single values against its limits and patterns."""
+"""What all field types use to validate an answer: strict JSON, errors with paths, and the stored schema's rules."""
 
 from __future__ import annotations
 
@@ -7,19 +7,191 @@ import json
 import operator
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from decimal import Decimal, InvalidOperation
 from functools import lru_cache
-from typing import IO, Any, cast
+from typing import IO, Any, NoReturn, TypeAlias, TypeVar, cast
 
 from pydantic_core import CoreSchema, SchemaValidator, ValidationError, core_schema
 
+from .._text import quoted, short_repr
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer
-from .values import MAX_CHANGE_PARTS, ROOT, InvalidValue, label_from_name
+
+ROOT = "value"
+"""The name of the form field that holds the whole answer. Names of nested fields start with it: `value.items.0`."""
+
+MAX_PARTS = 100_000
+"""Maximum number of JSON values in an answer. Validating that many takes a few seconds."""
+
+MAX_CHANGE_PARTS = 500_000
+"""The same limit for changes to a table, and for all decisions of a review."""
+
+
+def count_parts(value: object) -> int:
+    """Counts a JSON value and all keys and values in it."""
+    parts = [value]
+    for part in parts:
+        if isinstance(part, (dict, list)):
+            parts.extend(part)
+        if isinstance(part, dict):
+            parts.extend(part.values())
+    return len(parts)
+
+
+def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
+    """Parses JSON strictly: no `NaN`, no duplicate keys.
+
+    Raises:
+        ValueError: The text isn't valid JSON, is nested too deeply, or has more than `max_parts` values.
+    """
+    # Counting before parsing, because parsing blocks all threads.
+    if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
+        raise ValueError(f"it has more than {max_parts:,} values")
+    try:
+        return json.loads(text, parse_constant=_reject_constant, object_pairs_hook=_unique_keys)
+    except RecursionError:
+        raise ValueError("it is nested too deeply") from None
+
+
+def _count_separators(text: str) -> int:
+    return text.count(",") + text.count("[") + text.count("{")
+
+
+def _without_strings(text: str) -> str:
+    return "".join(text.replace("\\\\", "").replace('\\"', "").split('"')[::2])
+
+
+def _reject_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not a JSON number")
+
+
+def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    members = dict(pairs)
+    if len(members) != len(pairs):
+        raise ValueError("an object has the same key twice")
+    return members
+
+
+Path: TypeAlias = tuple[str | int, ...]
+"""The location of a value inside another one: object keys and list indexes."""
+
+
+T = TypeVar("T")
+ParsedT = TypeVar("ParsedT")
+StepT = TypeVar("StepT", bound=str | int)
+
+
+@dataclass(frozen=True)
+class ValidationProblem:
+    """A validation error: a sentence for the person who answers, and the path of the invalid value."""
+
+    reason: str
+    path: Path = ()
+
+
+MAX_PROBLEMS = 100
+"""Validation stops after this many errors, so that a large invalid answer doesn't take longer than a small one."""
+
+
+class InvalidValue(ValueError):
+    """A value doesn't match its type. `problems` lists every error, up to `MAX_PROBLEMS`."""
+
+    def __init__(self, *problems: str | ValidationProblem) -> None:
+        self.problems = tuple(ValidationProblem(each) if isinstance(each, str) else each for each in problems)
+        super().__init__(" ".join(each.reason for each in self.problems))
+
+
+class ValidationProblems:
+    """Collects the errors of a value's parts, so that people see all of them at once."""
+
+    def __init__(self) -> None:
+        self._found: list[ValidationProblem] = []
+
+    def add(self, reason: str, path: Path = ()) -> None:
+        self._found.append(ValidationProblem(reason, path))
+        self._raise_if_full()
+
+    @contextmanager
+    def at(self, *path: str | int) -> Iterator[None]:
+        """Collects errors raised in the block and puts `path` in front of their paths."""
+        try:
+            yield
+        except InvalidValue as error:
+            self._found.extend(ValidationProblem(each.reason, (*path, *each.path)) for each in error.problems)
+            self._raise_if_full()
+
+    def raise_any(self) -> None:
+        if self._found:
+            raise InvalidValue(*self._found)
+
+    def _raise_if_full(self) -> None:
+        if len(self._found) >= MAX_PROBLEMS:
+            raise InvalidValue(*self._found[:MAX_PROBLEMS]) from None
+
+
+def parse_parts(parts: Iterable[tuple[StepT, T]], parse: Callable[[T], ParsedT]) -> dict[StepT, ParsedT]:
+    """Parses each part of a value, and reports the errors of all of them at once."""
+    problems = ValidationProblems()
+    parsed: dict[StepT, ParsedT] = {}
+    for step, part in parts:
+        with problems.at(step):
+            parsed[step] = parse(part)
+    problems.raise_any()
+    return parsed
+
+
+def parse_items(items: Iterable[T], parse: Callable[[T], ParsedT]) -> list[ParsedT]:
+    return list(parse_parts(enumerate(items), parse).values())
+
+
+def format_path(path: Iterable[str | int]) -> str:
+    """Formats a path as in error messages, such as `items.0.price`. Dots in a key become `~1`, tildes `~0`."""
+    return ".".join(str(step).replace("~", "~0").replace(".", "~1") for step in path)
+
+
+def sorted_json(value: object) -> str:
+    """Serializes JSON with sorted keys, so that two values are equal exactly when their texts are."""
+    return json.dumps(value, sort_keys=True)
+
+
+def describe(value: object) -> str:
+    """Describes a JSON value in an error message, as its sender wrote it."""
+    if value is None:
+        return "null"
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, (list, dict)):
+        return "A list" if isinstance(value, list) else "An object"
+    return quoted(value) if isinstance(value, str) else short_repr(value)
+
+
+def describe_kind(value: object) -> str:
+    """Describes only the kind of a JSON value, for messages where the value may contain a secret."""
+    if isinstance(value, str):
+        return "Text"
+    is_number = isinstance(value, (int, float)) and not isinstance(value, bool)
+    return "A number" if is_number else describe(value)
+
+
+_ACRONYMS = {"api", "cpu", "csv", "gpu", "html", "http", "id", "json", "llm", "pdf", "sql", "url"}
+
+
+def label_from_name(name: str) -> str:
+    """Turns an identifier into a label: `review_decision` becomes “Review decision”."""
+    parts = name.replace("_", " ").replace("-", " ").split()
+    words = " ".join(part.upper() if part in _ACRONYMS else part for part in parts) or name
+    return words[:1].upper() + words[1:]
+
+
+def join_words(words: Sequence[str], limit: int = 12) -> str:
+    """Joins words with commas, and counts those beyond the limit."""
+    more = f" and {len(words) - limit} more" if len(words) > limit else ""
+    return ", ".join(words[:limit]) + more
+
 
 Schema = dict[str, Any]
 

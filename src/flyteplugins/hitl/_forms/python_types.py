@@ -1,4 +1,4 @@
-"""Generates the JSON Schema of a Python type, including what pydantic leaves out.
+"""Python types: infers them from values, and generates their JSON Schema, including what pydantic leaves out.
 
 The app validates answers against this schema alone. If a type has checks that the schema can't express, such as the
 author's own validators, the workflow has to validate the answer too.
@@ -7,26 +7,27 @@ author's own validators, the workflow has to validate the answer too.
 from __future__ import annotations
 
 import functools
+import math
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from enum import Enum
 from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
-from pydantic import JsonValue, TypeAdapter
+from pydantic import JsonValue, NaiveDatetime, TypeAdapter
 from pydantic.errors import PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
+from typing_extensions import NotRequired, TypedDict
 
 from .._text import first_line
 from .._types import KEYS, KIND, LABELS, CustomType, Upload, custom_type_of
 from ..errors import UnsupportedType
-from .dates import iso_duration
 from .field_type import field_type_of
-from .scalars import SCHEMES
-from .schema import CASE, ENGINE, FLAGS, STRIP, Node, Schema, subschemas
-from .values import InvalidValue
+from .scalars import SCHEMES, iso_duration
+from .validation import CASE, ENGINE, FLAGS, STRIP, InvalidValue, Node, Schema, subschemas
 
 _HARMLESS_EXTRAS = frozenset({"title", "description", "examples", "deprecated", "readOnly", "writeOnly"})
 """Keywords in `json_schema_extra` that don't change which answers are valid."""
@@ -434,3 +435,114 @@ def type_name(annotation: Any) -> str:
         inner = ", ".join("..." if each is ... else type_name(each) for each in arguments)
         return f"{type_name(origin)}[{inner}]" if inner else type_name(origin)
     return getattr(annotation, "__name__", None) or repr(annotation)
+
+
+_NAIVE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]+)?")
+
+
+def with_naive_datetimes(schema: Any, value: JsonValue) -> Any:
+    """Returns the schema with `naive-date-time` wherever the value has a time without a zone.
+
+    Python uses `datetime` for both, and the author's value doesn't say which zone it is in.
+    """
+    changed = deepcopy(schema)
+    _mark_naive_datetimes(changed, changed.get("$defs", {}), value)
+    return changed
+
+
+def _mark_naive_datetimes(schema: Any, definitions: Any, value: JsonValue) -> None:
+    if not isinstance(schema, dict):
+        return
+    if "$ref" in schema:
+        _mark_naive_datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
+    if schema.get("format") == "date-time" and isinstance(value, str) and _NAIVE.fullmatch(value):
+        schema["format"] = "naive-date-time"
+    for variant in (*schema.get("anyOf", ()), *schema.get("oneOf", ()), *schema.get("allOf", ())):
+        _mark_naive_datetimes(variant, definitions, value)
+    if isinstance(value, dict):
+        members = schema.get("properties", {})
+        for name, each in value.items():
+            _mark_naive_datetimes(members.get(name, schema.get("additionalProperties")), definitions, each)
+    for number, each in enumerate(value if isinstance(value, list) else ()):
+        fixed = schema.get("prefixItems", ())
+        _mark_naive_datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)
+
+
+def as_python(value: Any) -> Any:
+    """Converts values of NumPy and pandas to native Python ones. Other values stay as they are."""
+    library = type(value).__module__.partition(".")[0]
+    if library == "numpy" and hasattr(value, "tolist"):
+        unit = str(value.dtype).partition("[")[2]
+        if value.dtype.kind in "mM" and unit in ("ns]", "ps]", "fs]", "as]"):
+            # Python's datetime only has microseconds. For finer units, NumPy would return plain numbers.
+            value = value.astype(f"{value.dtype.kind}8[us]")
+        return value.tolist()
+    return None if library == "pandas" and type(value).__name__ in ("NAType", "NaTType") else value
+
+
+def infer_type(value: object) -> Any:
+    """Infers the type of a value, including its parts where JSON would lose their type, such as dates in a `dict`."""
+    value = as_python(value)
+    if not _is_json(value):
+        return _type_of_all([value])
+    collection: Any = type(value)
+    parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    kinds = {type(part) for part in parts}
+    if len(kinds) != 1 or (isinstance(value, dict) and not kinds <= {int, float, str, bool}):
+        return collection
+    return collection[str, kinds.pop()] if isinstance(value, dict) else collection[kinds.pop()]
+
+
+def _is_json(value: object) -> bool:
+    if isinstance(value, dict):
+        return type(value) is dict and all(type(key) is str for key in value) and all(map(_is_json, value.values()))
+    if isinstance(value, list):
+        return type(value) is list and all(map(_is_json, value))
+    return value is None or (type(value) in (str, int, float, bool) and not _is_missing(value))
+
+
+def _type_of_all(values: Sequence[Any]) -> Any:
+    """Infers one type for all values."""
+    present = [value for value in map(as_python, values) if not _is_missing(value)]
+    kinds = list(dict.fromkeys(map(_kind_of, present)))
+    if set(kinds) == {int, float} and all(float(value) == value for value in present):
+        kinds = [float]
+    types = [_type_of_kind(kind, [value for value in present if _kind_of(value) is kind]) for kind in kinds]
+    if len(present) < len(values):
+        types.append(None)
+    return Union[tuple(types)] if types else Any  # noqa: UP007
+
+
+def _is_missing(value: object) -> bool:
+    return value is None or (isinstance(value, float) and math.isnan(value))
+
+
+def _kind_of(value: Any) -> Any:
+    # Pandas has subclasses of these.
+    return next((kind for kind in (datetime, timedelta) if isinstance(value, kind)), type(value))
+
+
+def _type_of_kind(kind: Any, values: Sequence[Any]) -> Any:
+    if kind in (list, set, frozenset):
+        parts = [part for value in values for part in value]
+        return kind[_type_of_all(parts)] if parts else kind
+    if kind is tuple:
+        if len({len(value) for value in values}) > 1:
+            return tuple[_type_of_all([part for value in values for part in value]), ...]  # type: ignore[misc]
+        return tuple[tuple(_type_of_all(column) for column in zip(*values, strict=True))]  # type: ignore[misc]
+    if kind is dict:
+        return _type_of_dicts(values)
+    return NaiveDatetime if kind is datetime and all(value.tzinfo is None for value in values) else kind
+
+
+def _type_of_dicts(values: Sequence[dict[Any, Any]]) -> Any:
+    names = dict.fromkeys(name for value in values for name in value)
+    parts = [part for value in values for part in value.values()]
+    if not names:
+        return dict
+    if len({_kind_of(as_python(part)) for part in parts}) == 1 or not all(type(name) is str for name in names):
+        return dict[_type_of_all(list(names)), _type_of_all(parts)]  # type: ignore[misc]
+    members = {name: _type_of_all([value[name] for value in values if name in value]) for name in names}
+    optional = {name for name in names if not all(name in value for value in values)}
+    made: Any = TypedDict
+    return made("dict", {name: NotRequired[each] if name in optional else each for name, each in members.items()})

@@ -21,10 +21,11 @@ from .._settings import Settings
 from .._text import type_of
 from .._types import KIND, LABELS, to_pydantic_type
 from ..errors import InvalidParameter
+from .answer_spec import PydanticSpec, spec_for
 from .choices import ToolCallType
 from .form import check_sendable
+from .python_types import as_python, infer_type
 from .scalars import HIDDEN
-from .spec import PydanticSpec, as_python, infer_type, spec_for
 
 _INJECTED = {
     "agents": {"RunContextWrapper"},

@@ -13,8 +13,8 @@ import pytest
 from pydantic import BaseModel, Field, SecretStr, computed_field, field_validator
 
 from flyteplugins.hitl import _types
-from flyteplugins.hitl._forms.spec import spec_for
-from flyteplugins.hitl._forms.values import InvalidValue
+from flyteplugins.hitl._forms.answer_spec import spec_for
+from flyteplugins.hitl._forms.validation import InvalidValue
 from flyteplugins.hitl._types import register
 from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
 from tests.support.shapes import Colour, Invoice, Item, Login, Rank

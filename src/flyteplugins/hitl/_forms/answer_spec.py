@@ -9,25 +9,34 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timezone
 from functools import cached_property
 from inspect import getattr_static
-from typing import Any, Generic, TypeVar, Union, cast
+from typing import Any, Generic, TypeVar, cast
 
-from pydantic import BaseModel, JsonValue, NaiveDatetime, RootModel, TypeAdapter, ValidationError
+from pydantic import BaseModel, JsonValue, RootModel, TypeAdapter, ValidationError
 from pydantic_core import PydanticSerializationError, to_jsonable_python
-from typing_extensions import NotRequired, Self, TypedDict
+from typing_extensions import Self
 
 from .._text import first_line, short_repr, type_of
 from .._types import KIND, LABELS, CustomType, to_pydantic_type
 from ..errors import InvalidParameter
 from .choices import ChoiceType
 from .containers import key_text
-from .dates import with_naive_datetimes
 from .form import Form, Rows, matching_rows
-from .json_schema import Fields, schema_of, tidy_defaults, type_name
-from .schema import Node, subschemas
-from .values import ROOT, InvalidValue, Path, ValidationProblem, format_path, parse_items, parse_parts, sorted_json
+from .python_types import Fields, as_python, schema_of, tidy_defaults, type_name, with_naive_datetimes
+from .validation import (
+    ROOT,
+    InvalidValue,
+    Node,
+    Path,
+    ValidationProblem,
+    format_path,
+    parse_items,
+    parse_parts,
+    sorted_json,
+    subschemas,
+)
 
 T = TypeVar("T")
 
@@ -445,18 +454,6 @@ class ValueEditor:
             return f"{type(value).__name__} {id(value)}"
 
 
-def as_python(value: Any) -> Any:
-    """Converts values of NumPy and pandas to native Python ones. Other values stay as they are."""
-    library = type(value).__module__.partition(".")[0]
-    if library == "numpy" and hasattr(value, "tolist"):
-        unit = str(value.dtype).partition("[")[2]
-        if value.dtype.kind in "mM" and unit in ("ns]", "ps]", "fs]", "as]"):
-            # Python's datetime only has microseconds. For finer units, NumPy would return plain numbers.
-            value = value.astype(f"{value.dtype.kind}8[us]")
-        return value.tolist()
-    return None if library == "pandas" and type(value).__name__ in ("NAType", "NaTType") else value
-
-
 def _by_class(known: Mapping[type, Any], value: Any) -> Any:
     return next((known[cls] for cls in type(value).__mro__ if cls in known), None) if known else None
 
@@ -534,71 +531,3 @@ def _drop_caches(value: Any) -> None:
     held = getattr(value, "__dict__", {})
     for name in [name for name in held if isinstance(getattr_static(type(value), name, None), cached_property)]:
         del held[name]
-
-
-def infer_type(value: object) -> Any:
-    """Infers the type of a value, including its parts where JSON would lose their type, such as dates in a `dict`."""
-    value = as_python(value)
-    if not _is_json(value):
-        return _type_of_all([value])
-    collection: Any = type(value)
-    parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    kinds = {type(part) for part in parts}
-    if len(kinds) != 1 or (isinstance(value, dict) and not kinds <= {int, float, str, bool}):
-        return collection
-    return collection[str, kinds.pop()] if isinstance(value, dict) else collection[kinds.pop()]
-
-
-def _is_json(value: object) -> bool:
-    if isinstance(value, dict):
-        return type(value) is dict and all(type(key) is str for key in value) and all(map(_is_json, value.values()))
-    if isinstance(value, list):
-        return type(value) is list and all(map(_is_json, value))
-    return value is None or (type(value) in (str, int, float, bool) and not _is_missing(value))
-
-
-def _type_of_all(values: Sequence[Any]) -> Any:
-    """Infers one type for all values."""
-    present = [value for value in map(as_python, values) if not _is_missing(value)]
-    kinds = list(dict.fromkeys(map(_kind_of, present)))
-    if set(kinds) == {int, float} and all(float(value) == value for value in present):
-        kinds = [float]
-    types = [_type_of_kind(kind, [value for value in present if _kind_of(value) is kind]) for kind in kinds]
-    if len(present) < len(values):
-        types.append(None)
-    return Union[tuple(types)] if types else Any  # noqa: UP007
-
-
-def _is_missing(value: object) -> bool:
-    return value is None or (isinstance(value, float) and math.isnan(value))
-
-
-def _kind_of(value: Any) -> Any:
-    # Pandas has subclasses of these.
-    return next((kind for kind in (datetime, timedelta) if isinstance(value, kind)), type(value))
-
-
-def _type_of_kind(kind: Any, values: Sequence[Any]) -> Any:
-    if kind in (list, set, frozenset):
-        parts = [part for value in values for part in value]
-        return kind[_type_of_all(parts)] if parts else kind
-    if kind is tuple:
-        if len({len(value) for value in values}) > 1:
-            return tuple[_type_of_all([part for value in values for part in value]), ...]  # type: ignore[misc]
-        return tuple[tuple(_type_of_all(column) for column in zip(*values, strict=True))]  # type: ignore[misc]
-    if kind is dict:
-        return _type_of_dicts(values)
-    return NaiveDatetime if kind is datetime and all(value.tzinfo is None for value in values) else kind
-
-
-def _type_of_dicts(values: Sequence[dict[Any, Any]]) -> Any:
-    names = dict.fromkeys(name for value in values for name in value)
-    parts = [part for value in values for part in value.values()]
-    if not names:
-        return dict
-    if len({_kind_of(as_python(part)) for part in parts}) == 1 or not all(type(name) is str for name in names):
-        return dict[_type_of_all(list(names)), _type_of_all(parts)]  # type: ignore[misc]
-    members = {name: _type_of_all([value[name] for value in values if name in value]) for name in names}
-    optional = {name for name in names if not all(name in value for value in values)}
-    made: Any = TypedDict
-    return made("dict", {name: NotRequired[each] if name in optional else each for name, each in members.items()})
