@@ -15,7 +15,7 @@ import pytest
 from flyteplugins.hitl._events.links import FormLink
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._flyte import context
-from flyteplugins.hitl._flyte.report import REPORT_TAB, show_in_report
+from flyteplugins.hitl._flyte.context import REPORT_TAB, show_in_report
 from flyteplugins.hitl._storage.records import Question, Response
 from flyteplugins.hitl.show import Image
 from tests.support.files import png

@@ -10,9 +10,8 @@ approved: bool = await event.wait.aio()
 
 from typing import TYPE_CHECKING as _TYPE_CHECKING
 
-from ._ask import Event, approve, choose, choose_several, edit, new_event, new_review, review
+from ._ask import Event, approve, choose, choose_several, edit, new_event, new_review, requires_approval, review
 from ._flyte.env import configure, env, image
-from ._tools import requires_approval
 from ._types import Approval, Change, Channel, FrameChange, Outcome, ReasonRequired, Status, Upload, register
 from ._version import __version__
 from .errors import Declined, Invalid

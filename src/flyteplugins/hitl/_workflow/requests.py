@@ -29,7 +29,6 @@ from .._events.reviews import changed_suggestions, chunk_refs, split_items
 from .._events.service import Service
 from .._events.uploads import store_table
 from .._flyte import context
-from .._flyte.report import notebook_card
 from .._forms.answer_spec import AnswerSpec, ProvidedValue, spec_for
 from .._forms.containers import review_schema
 from .._forms.form import check_sendable
@@ -172,11 +171,11 @@ class WaitableRequest(Generic[T]):
         """Shows a card with the question, and updates it when the question is closed."""
         from IPython.display import display
 
-        card = display({"text/html": notebook_card(self.link, None)}, raw=True, display_id=True)  # type: ignore[no-untyped-call]
+        card = display({"text/html": context.notebook_card(self.link, None)}, raw=True, display_id=True)  # type: ignore[no-untyped-call]
 
         async def update() -> None:
             response = await self.runtime.waiter.outcome(self.request, self.interval)
-            card.update({"text/html": notebook_card(self.link, response)}, raw=True)
+            card.update({"text/html": context.notebook_card(self.link, response)}, raw=True)
 
         background.submit(update)
 

@@ -25,17 +25,15 @@ from .._events.service import Service
 from .._events.waiter import CheckAnswer, Retries, Waiter
 from .._flyte import context
 from .._flyte.env import APP_NAME
-from .._flyte.report import show_in_report
 from .._flyte.runs import EndedRuns
 from .._forms.answer_spec import AnswerSpec
-from .._printing import print_message
 from .._settings import Settings, check_names, default_local_store
 from .._storage.records import CheckedEndpoint, Endpoint, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import clean_line
 from ..errors import AppUnavailable, HitlError
 from .notifications import Notifier
-from .terminal import format_outcome, format_question_for_log, terminal
+from .terminal import format_outcome, format_question_for_log, print_message, terminal
 
 if TYPE_CHECKING:
     from flyte.models import ActionID
@@ -216,7 +214,7 @@ class ProcessRuntime(Runtime):
     async def announce(
         self, holder: object, link: FormLink, answer: AnswerSpec[Any], response: Response | None
     ) -> None:
-        await show_in_report(link, response)
+        await context.show_in_report(link, response)
         request = link.request
         if context.is_in_pod():
             if response is None:
@@ -265,7 +263,7 @@ class ProcessRuntime(Runtime):
                 self._app.open_browser(link.inbox_key)
 
     async def show(self, link: FormLink, response: Response) -> None:
-        await show_in_report(link, response)
+        await context.show_in_report(link, response)
         if self._reads_terminal():
             await terminal.close(link.request, response, self.service.clock.now())
 

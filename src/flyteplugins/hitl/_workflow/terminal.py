@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import io
 import os
 import shlex
 import signal
@@ -14,21 +15,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property, partial
+from typing import TextIO
 
-from .._concurrency import background
+from .._concurrency import background, in_daemon_thread
 from .._events.answers import Check, Submission, format_errors, local_responder
 from .._events.links import Credentials, FormLink
 from .._events.service import Service
-from .._flyte.report import REPORT_TAB
+from .._flyte.context import REPORT_TAB
 from .._forms.choices import has_plain_labels, parse_decision
 from .._forms.field_type import Choice, FormEntries, FormField
 from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue
-from .._printing import print_message
 from .._storage.objects import without_secrets
 from .._storage.records import Request, Response
 from .._storage.store import new_nonce
-from .._text import clean, clean_line, quoted
+from .._text import clean, clean_line, encodable, quoted
 from .._types import Channel
 from ..errors import HitlError, InvalidAnswer
 
@@ -347,6 +348,16 @@ class Terminal:
             await print_message(clean_line(error.public_detail))
 
 
+terminal = Terminal()
+"""The terminal of this process."""
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=terminal.after_fork)
+
+
+# Messages
+
+
 def format_question(link: FormLink, now: datetime) -> str:
     """Describes an open question with its deadline and link. The link has its own line."""
     question, deadline = link.request.question, link.request.deadline
@@ -403,8 +414,52 @@ def _format_time(moment: datetime, now: datetime) -> str:
     return f"{here:%a %H:%M}" if timedelta() < here - today < timedelta(days=6) else f"{here:%Y-%m-%d %H:%M}"
 
 
-terminal = Terminal()
-"""The terminal of this process."""
+# Printing, which must never stop or fail the workflow
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=terminal.after_fork)
+_PRINT_SECONDS = 1.0
+"""How long a workflow waits for a message to be printed."""
+
+_stuck = threading.Event()
+"""Set once the last message that took too long has been printed."""
+_stuck.set()
+
+
+async def print_message(text: str) -> None:
+    """Prints a message, if standard output accepts it.
+
+    The terminal may be gone, or the reader of a pipe may have stopped. While a message is stuck, drops later ones.
+    """
+    global _stuck
+    if not _stuck.is_set():
+        return
+    is_printed = threading.Event()
+    printing = asyncio.ensure_future(in_daemon_thread(_print, f"{text}\n", sys.stdout, is_printed))
+    try:
+        done, _ = await asyncio.wait((printing,), timeout=_PRINT_SECONDS)
+        for each in done:
+            each.exception()  # Marks it as seen. Threads can't start during interpreter shutdown.
+    finally:
+        if not printing.done():
+            printing.cancel()
+            _stuck = is_printed
+
+
+def _print(text: str, stream: TextIO | None, is_printed: threading.Event) -> None:
+    with contextlib.suppress(Exception):
+        if stream is not None:
+            _write(encodable(clean(text), stream), stream)
+    is_printed.set()
+
+
+def _write(text: str, stream: TextIO) -> None:
+    if os.name != "posix" or type(stream) is not io.TextIOWrapper:
+        stream.write(text)
+        stream.flush()
+        return
+    # A closed pipe must not end the process, and a terminal must not stop it when it runs in the background.
+    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGPIPE, signal.SIGTTOU})
+    stream.flush()
+    # Write directly: Python keeps what it fails to write, and prints an error about it at exit.
+    content = text.encode(stream.encoding, errors="replace")
+    while content:
+        content = content[os.write(stream.fileno(), content) :]

@@ -14,20 +14,19 @@ from functools import partial
 from typing import Any
 
 from .. import show
-from .._ask import Event, EventOptions, new_event, wait_or_close
+from .._ask import Event, EventOptions, Tool, new_event, wait_or_close
 from .._concurrency import in_daemon_thread
 from .._flyte import context
 from .._forms.tool_arguments import Parameters, strings_in, to_stable_json
 from .._forms.validation import ROOT, label_from_name
-from .._printing import print_message
 from .._storage.records import CallResult, CallStart, DecidedBy, Initial, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
 from .._text import invisible_characters
-from .._tools import Tool
 from .._types import Status
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
 from .requests import create_event, validate_key
 from .runtime import current_runtime
+from .terminal import print_message
 
 logger = logging.getLogger("flyteplugins.hitl")
 

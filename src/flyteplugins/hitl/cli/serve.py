@@ -11,8 +11,8 @@ import rich_click as click
 from .._concurrency import run_sync
 from .._events.service import Service
 from .._flyte.context import open_store
-from .._printing import print_message
 from .._settings import Settings
+from .._workflow.terminal import print_message
 from ..errors import HitlError
 from . import hitl
 from .session import Terminal, common_options, examples, find_store
