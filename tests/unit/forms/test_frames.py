@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import tracemalloc
 from datetime import date
 from typing import Any
 
@@ -323,3 +324,19 @@ class TestTable:
     def test_unsupported_frames(self, frame: Any, reason: str) -> None:
         with pytest.raises(InvalidParameter, match=reason):
             table_of(frame)
+
+
+def test_checking_changes_never_decodes_the_whole_table() -> None:
+    frame = pl.DataFrame({str(column): [f"{column}-{row}" for row in range(5_000)] for column in range(40)})
+    stored = table_of(frame).to_bytes()
+    edits = [[row, column, f"{column}-4321"] for row in (0, 4321) for column in range(40)]
+
+    tracemalloc.start()
+    try:
+        changes = read_changes(FrameTable.from_bytes(stored, "tables/x"), {"edited": edits})
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert changes.to_json()["edited"] == edits[:40]
+    assert peak < 2 * len(stored)

@@ -304,7 +304,7 @@ _MAX_BYTES_TO_LIST_CHANGES = 4 * 1024 * 1024
 """For a larger table, the page of the outcome only counts the changes. Reading it takes ten times as much memory."""
 
 _table_slots = Slots(1)
-"""Limits the tables in memory. A large one takes 300 MB."""
+"""Limits the tables in memory. A large one takes about 80 MB."""
 
 
 async def store_table(table: FrameTable, blobs: Blobs) -> StoredFile:
@@ -326,20 +326,21 @@ def _list_changes(table: FrameTable, value: JsonValue) -> tuple[Change, ...]:
         return f"row {row if table.labels is None else table.labels[row]}"
 
     changes = read_changes(table, value)
+    rows = sorted({*changes.removed, *(row for row, _, _ in changes.edited)})
+    # Column by column, which is fastest. With the row numbers, because there may be no columns.
+    columns = ([cells[row] for row in rows] for cells in table.cells)
+    before: dict[int, Any] = {row: cells for row, *cells in zip(rows, *columns, strict=True)}
     edited = (
         Change(
             path=f"{name_of(row)}, {table.columns[column].name}",
             kind="edited",
-            before=table.cells[column][row],
+            before=before[row][column],
             after=cell,
         )
         for row, column, cell in changes.edited
     )
     added = (Change(path="new row", kind="added", before=None, after=list(cells)) for cells in changes.added)
-    removed = (
-        Change(path=name_of(row), kind="removed", before=[column[row] for column in table.cells], after=None)
-        for row in changes.removed
-    )
+    removed = (Change(path=name_of(row), kind="removed", before=before[row], after=None) for row in changes.removed)
     return (*edited, *added, *removed)
 
 

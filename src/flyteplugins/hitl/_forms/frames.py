@@ -10,9 +10,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta, timezone, tzinfo
-from functools import cached_property
+from functools import cached_property, lru_cache
 from importlib import import_module
-from operator import itemgetter
 from typing import Any, Literal, cast
 from zoneinfo import ZoneInfo
 
@@ -41,6 +40,8 @@ MAX_TABLE_BYTES = 32 * 1024 * 1024
 """About a minute to load over a slow connection."""
 
 MAX_CELL_CHARACTERS = 10_000
+
+_BLOCK_CELLS = 100
 
 DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 """Digits after the decimal point of a second, by unit."""
@@ -244,7 +245,7 @@ class FrameTable:
     """A table to edit.
 
     Attributes:
-        cells: The cells by column, then by row.
+        cells: The cells by column, then by row. A stored table is fastest to read in this order.
         row_count: The number of rows, even if there are no columns.
         labels: The label of each row, or `None` if rows are just numbered.
         why_no_rows: Why no rows can be added, as a sentence, or `None` if they can.
@@ -258,11 +259,12 @@ class FrameTable:
     why_no_rows: str | None = None
 
     def to_bytes(self) -> bytes:
-        """Encodes the table for the store and the page; equal tables have equal bytes."""
+        """Encodes the table as JSON for the store and the page; equal tables have equal bytes."""
         columns = [column.model_dump(mode="json") for column in self.columns]
-        content = {"format": 1, **vars(self), "columns": columns}
+        fields = {name: content for name, content in vars(self).items() if name != "cells"}
         try:
-            encoded = json.dumps(content, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+            start = _encode({"format": 1, **fields, "columns": columns}).removesuffix(b"}")
+            encoded = b'%b,"cells":[%b]}' % (start, b",".join(map(_encode_cells, self.cells)))
         except UnicodeEncodeError:
             raise InvalidParameter(
                 "The data frame contains half of a surrogate pair, which isn't valid Unicode. Read its text with the "
@@ -279,12 +281,46 @@ class FrameTable:
     def from_bytes(cls, content: bytes, path: str) -> FrameTable:
         """Decodes a stored table, or raises `DamagedRecord`, which names `path`."""
         try:
-            fields = from_json(content)  # Unlike `json.loads`, it keeps repeated texts in memory only once.
+            lines = content.split(b"\n")
+            fields = from_json(lines[0].rpartition(b',"cells":')[0] + b"}")
             if fields.pop("format") != 1:
                 raise ValueError("written by a later version")
-            return cls(**{**fields, "columns": tuple(map(Column.model_validate, fields["columns"]))})
+            columns, count = tuple(map(Column.model_validate, fields.pop("columns"))), fields["row_count"]
+            blocks, step = lines[1::2], math.ceil(count / _BLOCK_CELLS)
+            if len(blocks) != step * len(columns) or not content.endswith(b"]}"):
+                raise ValueError("cells are missing")
+            decode = lru_cache(maxsize=1)(lambda number: from_json(b"[%b]" % blocks[number]))
+            cells = [_StoredCells(decode, position * step, count) for position in range(len(columns))]
+            return cls(**fields, columns=columns, cells=cells)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise DamagedRecord(f"{path} is not a table that this version can read ({first_line(error)}).") from None
+
+
+def _encode(value: object) -> bytes:
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+
+
+def _encode_cells(cells: Iterable[Cell]) -> bytes:
+    """Writes a JSON list in which every second line is a block of cells that can be decoded separately."""
+    values = list(cells)
+    blocks = (values[start : start + _BLOCK_CELLS] for start in range(0, len(values), _BLOCK_CELLS))
+    return b"[%b]" % b",".join(b"\n%b\n" % _encode(block)[1:-1] for block in blocks)
+
+
+@dataclass(frozen=True)
+class _StoredCells(Sequence[Cell]):
+    """The cells of a stored column. Only one block is decoded at a time: a whole table would take hundreds of MB."""
+
+    decode: Callable[[int], list[Cell]]
+    first_block: int
+    row_count: int
+
+    def __len__(self) -> int:
+        return self.row_count
+
+    def __getitem__(self, row: Any) -> Any:
+        block, position = divmod(range(self.row_count)[row], _BLOCK_CELLS)
+        return self.decode(self.first_block + block)[position]
 
 
 def check_size(rows: int, columns: int) -> None:
@@ -399,21 +435,18 @@ def read_changes(table: FrameTable, value: object) -> FrameChanges:
             row, position, content = edit
             _check_position(row, table.row_count, "row")
             _check_position(position, len(table.columns), "column")
-            if (row, position) in edited:
+            if (position, row) in edited:
                 raise InvalidValue(f"Row {row} is edited twice in column {position}.")
-            edited[row, position] = table.columns[position].cell(content)
+            edited[position, row] = table.columns[position].cell(content)
     with problems.at("added"):
         added = _read_added(table, lists["added"])
     problems.raise_any()
-    return FrameChanges(
-        edited=tuple(
-            (row, position, cell)
-            for (row, position), cell in sorted(edited.items(), key=itemgetter(0))
-            if row not in removed and not table.columns[position].is_same(table.cells[position][row], cell)
-        ),
-        added=added,
-        removed=tuple(sorted(removed)),
+    changed = (
+        (row, position, cell)
+        for (position, row), cell in sorted(edited.items())
+        if row not in removed and not table.columns[position].is_same(table.cells[position][row], cell)
     )
+    return FrameChanges(edited=tuple(sorted(changed)), added=added, removed=tuple(sorted(removed)))
 
 
 def _check_position(value: object, count: int, what: str) -> None:
