@@ -247,3 +247,18 @@ def test_recursive_typed_dicts_need_python_3_12() -> None:
         for data_type in (Twig, list[Twig]):
             with pytest.raises(UnsupportedType, match=r"`Twig` contains itself.*Use a dataclass"):
                 AnswerForm(data_type)
+
+
+@pytest.mark.parametrize(
+    ("data_type", "value", "advice"),
+    [
+        (dict[str, float], {"top": -math.inf}, "at `top`: .* finite number, or `None`"),
+        (dict[int | None, int], {None: 1, 3: 2}, "`None` or NaN as a key. Replace"),
+        (dict[None, int], {None: 1}, "`None` or NaN as a key. Replace"),
+        (dict, {"a": {None: 1, "null": 2}}, "keys None and 'null' .* Rename one"),
+        (dict, {1: 1, "1": 2}, "keys 1 and '1' .* Rename one"),
+    ],
+)
+def test_initial_values_that_json_lacks_get_advice(data_type: Any, value: object, advice: str) -> None:
+    with pytest.raises(InvalidParameter, match=advice):
+        initial_json(spec(data_type), value)

@@ -392,7 +392,12 @@ class ValueEditor:
         return merged
 
     def _merge_map(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
-        keys = {self._key(key): key for key in original}
+        keys: dict[str, Any] = {}
+        for key in original:
+            if (other := keys.setdefault(self._key(key), key)) is not key:
+                raise InvalidValue(
+                    f"The keys {short_repr(other)} and {short_repr(key)} look the same in a form. Rename one."
+                )
         before = {self._key(key): part for key, part in baseline.items()} if isinstance(baseline, Mapping) else {}
         parts = {}
         for key, part in answer.items():
@@ -428,7 +433,9 @@ class ValueEditor:
     def _scalar_to_json(self, value: Any) -> JsonValue:
         if isinstance(value, float):
             if math.isinf(value):
-                raise InvalidValue(f"JSON can't express {value}.")
+                raise InvalidValue(
+                    f"Forms can't hold {value}. Use a finite number, or `None` with the type `float | None`."
+                )
             return None if math.isnan(value) else float(value)
         if isinstance(value, datetime):
             return datetime.isoformat(value)  # Pandas would add nanoseconds.

@@ -548,6 +548,10 @@ class MapType(RowsType):
         try:
             return key_text(self.key.parse_json(key))
         except InvalidValue as error:
+            if key == "null" and self.node.is_initial:
+                raise InvalidValue(
+                    "This form can't hold `None` or NaN as a key. Replace it, or use text keys."
+                ) from None
             raise InvalidValue(f"The name {quoted(key)} is not valid. {error}") from None
 
 
