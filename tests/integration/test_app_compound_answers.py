@@ -8,7 +8,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from pydantic import BaseModel, SecretStr
+from pydantic import BaseModel, Field, SecretStr
 
 from tests.support.pages import form_pairs, parse_page, parse_problem
 from tests.support.proxies import Fault, matching
@@ -223,3 +223,24 @@ def test_secret_must_be_entered_again_after_an_outage(broken: FaultySite) -> Non
     assert again["value.user"] == "ada"
     assert site.client.post("/submit", data={**again, "value.password": SECRET}).status_code == 303
     assert link.wait().password.get_secret_value() == SECRET
+
+
+class Line(BaseModel):
+    qty: int = Field(title="Quantity <kg>")
+
+
+class Order(BaseModel):
+    order_lines: list[Line | None]
+    tags: list[str]
+    limits: dict[str, int]
+
+
+def test_closed_page_names_changes_by_their_labels(site: Site) -> None:
+    link = site.ask(Order, initial=Order(order_lines=[None, Line(qty=1)], tags=["a"], limits={"example.org": 1}))
+    site.send_json(link, {"order_lines": [None, {"qty": 2}], "tags": [], "limits": {}})
+
+    page = site.client.get(link.form_url).text
+
+    assert "Order lines › Item 2 › Quantity &lt;kg&gt;: <del>1</del> → <ins>2</ins>" in page
+    assert "Tags › Item 1: <del>" in page
+    assert "Limits › example.org: <del>1</del>" in page

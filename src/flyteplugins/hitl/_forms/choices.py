@@ -345,7 +345,8 @@ class ChoicesType(OneFieldType):
         )
 
     def format(self, value: JsonValue) -> FormattedValue:
-        return FormattedValue(text=", ".join(self.item.format(each).text for each in items_of(value)) or "none of them")
+        labels = ", ".join(self.item.format(each).text for each in items_of(value))
+        return FormattedValue(text=labels or "none of them", is_list=True)
 
     def default_example(self) -> JsonValue:
         return [option.value for option in self.item.options[: max(self.node.min_count, 1)]]

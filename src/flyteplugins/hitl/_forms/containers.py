@@ -212,7 +212,7 @@ class ObjectType(CompoundType):
 
     def format(self, value: JsonValue) -> FormattedValue:
         parts = (
-            replace(child.format(part), label=child.node.label)
+            replace(child.format(part), label=child.node.label, key=name)
             for name, child, part in self.parts(value)
             if name in self.shown_members and not child.is_blank(part)
         )
@@ -385,10 +385,8 @@ class RowsType(CompoundType):
         parts = []
         for step, child, part in self.parts(value):
             words = FormattedValue() if child.is_blank(part) else child.format(part)
-            parts.append(replace(words, label=step) if isinstance(step, str) else words)
-        if not parts:
-            return FormattedValue(text="(empty)")
-        return FormattedValue(parts=tuple(parts), is_list=self.json_type == "array")
+            parts.append(replace(words, label=step, key=step) if isinstance(step, str) else words)
+        return FormattedValue(text="" if parts else "(empty)", parts=tuple(parts), is_list=self.json_type == "array")
 
 
 class ListType(RowsType):

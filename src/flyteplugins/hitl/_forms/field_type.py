@@ -272,6 +272,20 @@ class FormattedValue:
     text: str = ""
     parts: tuple[FormattedValue, ...] = ()
     is_list: bool = False
+    key: str | int | None = None
+    """Its name in the object or mapping that contains it."""
+
+    def label_of(self, path: str) -> str:
+        """Turns a path such as `lines.1.qty` into “Lines › Item 2 › Quantity”. Parts without labels keep their keys."""
+        labels, value = [], self
+        for step in map(str, path_of(f"{ROOT}.{path}")):
+            if value.is_list and (row := initial_row(step)) is not None:
+                value = value.parts[row] if row < len(value.parts) else FormattedValue()
+                labels.append(f"Item {row + 1}")
+            else:
+                value = next((part for part in value.parts if part.key == step), FormattedValue())
+                labels.append(value.label or step)
+        return " › ".join(labels)
 
     def lines(self, depth: int = 0) -> Iterator[str]:
         head = f"{self.label}: " if self.label else ""

@@ -166,6 +166,7 @@ async def outcome_page(
             "is_long": form.kind in ("str", "json"),
             "has_secrets": form.takes_secrets,
             "changes": changes,
+            "is_table": form.kind == "frame",
             "proposed_call": form.proposed_call(),
             "files": _files_in(form, value),
             "successor": successor,
