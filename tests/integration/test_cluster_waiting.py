@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -181,6 +182,21 @@ async def test_listing_closes_the_questions_of_ended_runs(backend: AppService, m
     backend.ended_runs.add("run1")
     assert listed() == []
     assert await event.status.aio() == "cancelled"
+
+
+async def test_a_slow_reply_about_a_run_logs_no_traceback(
+    backend: AppService, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    shorten(monkeypatch, run_check=0.3)
+    event = await ask()
+    backend.runs.run_seconds = 2
+
+    # Python logs a task's lost error when it collects the task. The first call is over once the second one is.
+    for _ in range(2):
+        assert event.request_id in command("list", store=hitl_store()).output
+    gc.collect()
+
+    assert "ConnectError" not in caplog.text
 
 
 async def test_commands_find_the_app_on_the_cluster(backend: AppService) -> None:

@@ -240,6 +240,7 @@ class RunService:
         conditions: The conditions, by the names of their actions.
         error: If set, every call about conditions fails with it.
         failed_calls: How many calls have failed with this error.
+        run_seconds: How long it takes to report on a run.
     """
 
     def __init__(self, ended_runs: set[str]) -> None:
@@ -247,6 +248,7 @@ class RunService:
         self.conditions: dict[str, Condition] = {}
         self.error: Code | None = None
         self.failed_calls = 0
+        self.run_seconds = 0.0
 
     async def enqueue(self, request: Any, ctx: object) -> Any:
         self._check()
@@ -297,6 +299,7 @@ class RunService:
             raise ConnectError(self.error, "the test wants this")
 
     async def get_run_details(self, request: Any, ctx: object) -> Any:
+        await asyncio.sleep(self.run_seconds)
         has_ended = request.run_id.name in self.ended_runs
         phase = phase_pb2.ACTION_PHASE_ABORTED if has_ended else phase_pb2.ACTION_PHASE_RUNNING
         return run_service_pb2.GetRunDetailsResponse(details={"action": {"status": {"phase": phase}}})
