@@ -1,41 +1,104 @@
-"""Interrupting a wait in a notebook, where the process keeps running."""
+"""Interrupting a question in a notebook, where the process keeps running."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import io
+import os
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 import flyteplugins.hitl as hitl
-from tests.promises.events import flyte_hitl
+from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
+from tests.support.stores import RunningStore, read_objects, use_env
+from tests.support.task_contexts import entered, task_context
+from tests.support.task_process import TaskProcess
 from tests.support.time_limits import shorten
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
 
-@pytest.mark.asyncio
+@pytest.fixture
+def proxy(s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch) -> Iterator[FaultProxy]:
+    with fault_proxy(s3_server.port) as proxy, use_env(proxy.environment(s3_server)):
+        monkeypatch.setenv("FLYTE_HITL_STORE", s3_server.fresh())
+        yield proxy
+
+
+async def interrupt(step: str, proxy: FaultProxy, **options: Any) -> BaseException:
+    """Cancels an approval at one of its steps. Returns the error, whose traceback refers to the event."""
+    loop = asyncio.get_running_loop()
+
+    def cancel(*_: object) -> bool:
+        loop.call_soon_threadsafe(asking.cancel)
+        return True
+
+    def at_write(folder: str) -> Callable[..., bool]:
+        return lambda *request: matching("PUT", f"/{folder}/")(*request) and cancel()
+
+    class Output(io.StringIO):
+        def write(self, text: str) -> int:
+            return step == "printing" and cancel()
+
+    if step == "before storing":
+        proxy.fail(at_write("requests"), Fault.hang(60))
+    elif step in ("storing", "listing"):
+        proxy.fail(at_write("requests" if step == "storing" else "open"), Fault.drop_reply())
+    with contextlib.redirect_stdout(Output()), pytest.raises(asyncio.CancelledError) as error:
+        await (asking := asyncio.create_task(hitl.approve.aio("Deploy?", on_asked=cancel, **options)))
+    return error.value
+
+
+def stored(folder: str) -> list[bytes]:
+    return list(read_objects(f"{os.environ['FLYTE_HITL_STORE']}/{folder}").values())
+
+
+async def until_stored(folder: str, text: bytes) -> None:
+    for _ in range(300):
+        if any(text in content for content in stored(folder)):
+            return
+        await asyncio.sleep(0.1)
+    pytest.fail(f"The store should contain {text!r}.")
+
+
+@pytest.mark.parametrize("step", ["listing", "printing", "waiting"])
 async def test_interrupting_an_approval_closes_the_question(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    step: str, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shorten(monkeypatch, abandoned_question=0.01)
-    monkeypatch.setenv("FLYTE_HITL_STORE", str(tmp_path))
-    waiting = asyncio.create_task(hitl.approve.aio("Deploy?"))
 
-    async def until_open(count: int) -> None:
-        for _ in range(400):
-            if len(flyte_hitl("list", "--json", store=str(tmp_path)).data["requests"]) == count:
-                return
-            await asyncio.sleep(0.05)
-        pytest.fail(f"There should be {count} open questions.")
+    _kept_by_the_notebook = await interrupt(step, proxy)
 
-    # The question is listed before it is printed, and the wait only begins after that.
-    while "All questions of this run" not in capsys.readouterr().out:
-        await asyncio.wait({waiting}, timeout=0.05)
-    await asyncio.to_thread(asyncio.run, until_open(1))
-    waiting.cancel()
-    with pytest.raises(asyncio.CancelledError) as error:
-        await waiting
-    # A notebook keeps the last traceback, whose frames refer to the event.
-    assert error.traceback
-    await until_open(0)
+    await until_stored("responses", b"run_ended")
+
+
+@pytest.mark.parametrize("step", ["before storing", "storing"])
+async def test_the_next_run_asks_an_interrupted_question(
+    step: str, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    process = TaskProcess(monkeypatch)
+    with entered(task_context(tmp_path)):
+        await interrupt(step, proxy)
+    if step == "storing":
+        await until_stored("requests", b"Deploy?")
+    await asyncio.to_thread(process.exit)
+
+    with entered(task_context(tmp_path)):
+        event = await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?", timeout_seconds=None)
+
+    assert (await event.status.aio(), event.deadline) == ("pending", None)
+    await asyncio.to_thread(process.exit)
+
+
+async def test_a_question_with_a_key_stays_open_for_the_next_script(
+    proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    process = TaskProcess(monkeypatch)
+    await interrupt("printing", proxy, idempotency_key="release")
+    await asyncio.to_thread(process.exit)
+
+    assert not stored("responses")

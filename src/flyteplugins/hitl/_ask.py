@@ -145,7 +145,12 @@ class Event(Generic[T]):
 
 async def wait_or_close(event: Event[T]) -> T:
     """Waits for an event that the caller has no handle on. If the wait is canceled, the question is closed."""
-    return await event._request.value_or_close()  # noqa: SLF001
+    asked = event._request  # noqa: SLF001
+    try:
+        return await asked.value()
+    except asyncio.CancelledError:
+        asked.runtime.abandon(asked.request, event)
+        raise
 
 
 class TypedNewEvent(Protocol[P]):

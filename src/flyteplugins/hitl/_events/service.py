@@ -104,6 +104,7 @@ class Service:
         timeout_seconds: float | None,
         fingerprint: str | None = None,
         earlier: RequestHistory | None = None,
+        on_cancel: Callable[[Request], None] = lambda request: None,
     ) -> tuple[Request, Response | None]:
         """Asks a question, or finds it if it was asked before. Returns its outcome too, if it has one.
 
@@ -113,6 +114,7 @@ class Service:
             idempotency_key: The caller's own key, which replaces both counts.
             timeout_seconds: The time to answer; `None` for no limit. It has no effect if the question was asked before.
             earlier: The requests that the attempt knows about; `None` if this is its first.
+            on_cancel: Called if this call is canceled when the request may already be stored.
         """
         if idempotency_key is not None:
             turn = occurrence = 1
@@ -148,11 +150,15 @@ class Service:
                 process=process,
                 response_path=links.response_path(request_id),
             )
-            request, response = await self._find_or_create(request, known)
+            try:
+                request, response = await self._find_or_create(request, known)
+                if response is None:
+                    await self.markers.open(request)
+            except asyncio.CancelledError:
+                on_cancel(request)
+                raise
             if not was_abandoned(response):
                 break
-        if response is None:
-            await self.markers.open(request)
         return request, response
 
     async def _find_or_create(self, request: Request, known: OriginRequests) -> tuple[Request, Response | None]:

@@ -90,14 +90,6 @@ class WaitableRequest(Generic[T]):
             return await self._stored_value(response)
         raise _event_closed(self.request, response)
 
-    async def value_or_close(self) -> T:
-        """Waits for the answer. If the wait is canceled, nothing can wait again, so the question is closed."""
-        try:
-            return await self.value()
-        except asyncio.CancelledError:
-            self.runtime.open_requests.release(self.request)
-            raise
-
     async def outcome(self) -> Outcome[T]:
         return await self._outcome(await self._response())
 
@@ -284,6 +276,7 @@ async def create_event(
             timeout_seconds=timeout,
             fingerprint=fingerprint,
             earlier=earlier,
+            on_cancel=runtime.abandon,
         )
         return request, response, await runtime.service.links()
 
@@ -296,7 +289,11 @@ async def create_event(
         inbox_key=links.inbox_key(context.inbox_of(request)),
     )
     event = Event(WaitableRequest(link=link, answer=answer, runtime=runtime, interval=interval, validate=check))
-    await runtime.announce(event, link, answer, response)
+    try:
+        await runtime.announce(event, link, answer, response)
+    except asyncio.CancelledError:
+        runtime.abandon(request, event)
+        raise
     if response is None and runtime.notifier is not None:
         runtime.notifier.notify(link, addresses, reminder)
         if callback is not None:

@@ -79,12 +79,15 @@ class RequestTracker:
         with self._lock:
             self._cancelled.add(request.request_id)
 
-    def release(self, request: Request) -> None:
-        """Acts as if the request's events were gone. The traceback of an error may keep them in memory."""
+    def abandon(self, request: Request, holder: object) -> None:
+        """Acts as if a wait was canceled and its holder was gone. The error's traceback may keep it in memory."""
         with self._lock:
-            finalizers = tuple(self._holders[request.request_id])
-        for finalizer in finalizers:
-            finalizer()
+            self._open.setdefault(request.request_id, request)
+            self._cancelled.add(request.request_id)
+            for finalizer in self._holders.get(request.request_id, ()):
+                if (alive := finalizer.peek()) and alive[0] is holder:
+                    finalizer.detach()
+        self._release(request.request_id)
 
     def on_closed(self, response: Response) -> None:
         with self._lock:
@@ -129,6 +132,9 @@ class RequestTracker:
             return  # Another run with the same name is waiting for it.
         # If the store is unavailable, the request ends at its deadline, or the next attempt finds it.
         with contextlib.suppress(HitlError):
+            if request.request_id in self._cancelled:
+                # Raises if it was never stored. An outcome would then cancel the question of the next run.
+                request = await self._service.request(request.request_id)
             check = None if request.process else await self._service.latest_check(request)
             if check is not None and check.is_open:
                 return  # The app has promised to keep this answer. The next run will find and check it.
@@ -141,7 +147,6 @@ class Runtime(ABC):
     def __init__(self, service: Service, upkeep: Callable[[Sequence[Request]], Awaitable[None]] | None = None) -> None:
         self.service = service
         self.waiter = Waiter(service, upkeep=upkeep)
-        self.open_requests = RequestTracker(service)
         self.retries = Retries()
         self.notifier: Notifier | None = None  # The test kit has none, so tests never send anything.
 
@@ -171,6 +176,9 @@ class Runtime(ABC):
     async def outcome(self, request: Request, interval: float, check: CheckAnswer | None) -> Response:
         """Waits until a request is closed."""
 
+    def abandon(self, request: Request, holder: object = None) -> None:  # noqa: B027
+        """Gives up a question whose caller was canceled, and has no event to wait with again."""
+
 
 class ProcessRuntime(Runtime):
     """The real runtime: one per process and store.
@@ -183,6 +191,7 @@ class ProcessRuntime(Runtime):
         super().__init__(Service(store, locks_process=True), self._maintain)
         self.notifier = Notifier(self.service)
         self.service.outcome_listeners.append(terminal.on_closed)
+        self._open_requests = RequestTracker(self.service)
         self._settings = settings
         self._url = url
         self._lock = threading.Lock()
@@ -230,7 +239,7 @@ class ProcessRuntime(Runtime):
             if context.is_shared(request):
                 await self.service.markers.add_keyed(context.inbox_of(request), request)
             else:
-                self.open_requests.hold(holder, request)
+                self._open_requests.hold(holder, request)
             await terminal.ask(self.service, link)
             await self._announce_inbox(link)
         if self._app is not None:
@@ -277,12 +286,18 @@ class ProcessRuntime(Runtime):
         try:
             response = await self.waiter.outcome(request, interval, check)
         except asyncio.CancelledError:
-            self.open_requests.wait_cancelled(request)
+            self._open_requests.wait_cancelled(request)
             raise
         finally:
             terminal.end_wait(request, response)
-        self.open_requests.on_closed(response)
+        self._open_requests.on_closed(response)
         return response
+
+    def abandon(self, request: Request, holder: object = None) -> None:
+        terminal.abandon(request)
+        # Otherwise, the next attempt or another script may still need it.
+        if not context.is_in_pod() and not context.is_shared(request):
+            self._open_requests.abandon(request, holder)
 
     async def _maintain(self, requests: Sequence[Request]) -> None:
         """Keeps the app on the cluster running and the inbox up to date during waits."""
@@ -370,10 +385,10 @@ class ProcessRuntime(Runtime):
         self.waiter.stop()
         closing = [background.submit(each.close_all) for each in tuple(self._conditions.values()) if each]
         futures.wait(closing, _CLOSING_CONDITIONS_SECONDS)
-        run_sync(self.open_requests.close_all())
+        run_sync(self._open_requests.close_all())
         if self._app is not None:
             self._app.stop()
-        if self.open_requests.are_closed():
+        if self._open_requests.are_closed():
             delete_process_lock()
         _end_by_sigint_after_ctrl_c()
 

@@ -278,6 +278,13 @@ class Terminal:
                 if question.waits <= 0:
                     self._forget(request.request_id)
 
+    def abandon(self, request: Request) -> None:
+        """Forgets a question that nobody waits for. It would keep people from answering the next one here."""
+        with self._lock:
+            question = self._questions.get(request.request_id)
+            if question is not None and not question.waits:
+                self._forget(request.request_id)
+
     def on_closed(self, response: Response) -> None:
         """Stops reading answers to a question that has an outcome."""
         with self._lock:
