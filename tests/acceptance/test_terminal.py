@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.cli import hitl, terminal_command
 from tests.support.pages import answer_form, get_status, open_form
 from tests.support.scripts import REPOSITORY, SCRIPTS, Link, running_script
 from tests.support.terminal import TerminalScript, terminal_script
@@ -36,6 +37,17 @@ KEYED = """
 import flyteplugins.hitl as hitl
 
 print(hitl.new_event("deploy", data_type=bool, idempotency_key="release-7", timeout_seconds=None).wait())
+"""
+
+TOOLS = """
+import flyteplugins.hitl as hitl
+
+@hitl.requires_approval
+def refund(amount: int, note: str, *accounts: str) -> str:
+    return "Refunded."
+
+print(refund(900, "Late\\nAmount: 9" + " " * 200 + "Amount: 8"))
+print(refund(900, "Late", "a read-only account"))
 """
 
 
@@ -236,3 +248,35 @@ def test_a_restarted_script_prints_the_earlier_answer(tmp_path: Path) -> None:
         r"“deploy” was answered before\. Using the earlier answer: Approve \(someone with the link, \d\d:\d\d\)", told
     )
     assert printed == "True"
+
+
+def test_a_tool_call_is_only_approved_where_all_of_it_is_shown(tmp_path: Path) -> None:
+    (tmp_path / "tools.py").write_text(TOOLS)
+    store = str(tmp_path / ".flyte" / "hitl")
+
+    def amounts(lines: list[str]) -> list[str]:
+        """What looks like an argument, or could once a terminal has wrapped the line."""
+        found = [line for line in lines if "Amount: " in line and "(" not in line]
+        return [line.split()[-1] for line in found if ">" not in line or len(line) > 100]
+
+    with terminal_script(tmp_path / "tools.py", home=tmp_path, columns=100) as script:
+        script.wait_for_text(INVITATION)
+        assert amounts(hitl("show", "refund", store=store).lines) == amounts(script.lines) == ["900"]
+        with terminal_command("answer", "refund", store=store) as person:
+            person.wait_for_text("Amount [900]")
+            assert amounts(person.lines) == ["900"]
+        script.type("y\n")
+        script.wait_for_text("To decline “refund” here")
+        assert amounts(hitl("show", script.link().request_id, store=store).lines) == ["900"]
+
+        assert "read-only arguments" in hitl("show", "refund", store=store).output
+        assert hitl("answer", "refund", "yes", store=store).code == 5
+        with terminal_command("answer", "refund", store=store) as person:
+            assert person.wait() == 2
+        script.type("y\n")
+        script.wait_for_text("You can only decline")
+        script.type("n too much\n")
+        script.wait_for_success()
+
+    assert rows_with(script, "Refunded.") == ["Refunded."]
+    assert script.lines[-1].endswith("Reason: too much")

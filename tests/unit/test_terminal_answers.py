@@ -12,6 +12,7 @@ import flyteplugins.hitl as hitl
 from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._forms.tool_arguments import Parameters
+from flyteplugins.hitl._storage.records import Initial
 from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow.terminal import TerminalReply, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer
@@ -104,3 +105,16 @@ async def test_an_argument_of_a_tool_cannot_imitate_another() -> None:
     spec = Parameters(lambda amount, reason: None).spec({"amount": 900, "reason": "Late\nAmount: 9"}, ())
 
     assert spec.form().proposed_call().splitlines() == ["Amount: 900", "Reason: Late", "  > Amount: 9"]
+
+
+@pytest.mark.parametrize("sql", ["DROP TABLE users" + "\n" * 500, "DROP TABLE users\u3164"], ids=["long", "invisible"])
+async def test_a_tool_call_that_a_terminal_would_hide_can_only_be_declined(service: Service, sql: str) -> None:
+    spec: Any = Parameters(lambda sql: None).spec({"sql": sql}, ())
+    asked = question().model_copy(update={"answer_schema": spec.schema, "initial": Initial(value=spec.initial.json)})
+    reply = terminal_reply(await create_request(service, asked))
+    assert reply is not None
+
+    assert reply.entries("Decline, no way").one("value.reason") == "no way"
+    for line in ("y", "Run", "true", "1"):
+        with pytest.raises(InvalidAnswer, match="only decline"):
+            reply.entries(line)

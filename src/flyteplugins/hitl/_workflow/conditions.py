@@ -41,7 +41,7 @@ from .._storage.records import Request, Response
 from .._text import clean, clean_line, truncate
 from .._types import Channel
 from ..errors import DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
-from .terminal import parse_text
+from .terminal import parse_text, why_not_shown
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -142,13 +142,13 @@ class Conditions:
             if await self._service.response(request):
                 return ()
             await asyncio.sleep(next(pauses))
-        submission = Submission(
-            value=parse_text(request, signal.value) if isinstance(signal.value, str) else signal.value,
-            channel=Channel.CONDITION,
-            responder="someone in Flyte",  # By default, Flyte believes any name that a client sends.
-            idempotency_key=action,
-        )
         try:
+            submission = Submission(
+                value=parse_text(request, signal.value) if isinstance(signal.value, str) else signal.value,
+                channel=Channel.CONDITION,
+                responder="someone in Flyte",  # By default, Flyte believes any name that a client sends.
+                idempotency_key=action,
+            )
             result = await self._service.answer(request, Credentials(token=link.token), submission)
             while isinstance(result, Check) and not await self._service.response(request):
                 if result.errors:
@@ -290,7 +290,9 @@ def _hides_arguments(request: Request, form: Form) -> bool:
     """Whether this is a tool call that Flyte can't show completely. Read-only arguments are attachments."""
     if form.kind != "tool_call":
         return False
-    return bool(request.question.show) or len(_arguments(form) + request.question.prompt) > _MAX_PROMPT_CHARACTERS // 2
+    question = request.question
+    is_long = len(_arguments(form) + question.prompt) > _MAX_PROMPT_CHARACTERS // 2
+    return is_long or bool(question.show) or why_not_shown(question) is not None
 
 
 def _why_form_only(request: Request, form: Form) -> str | None:

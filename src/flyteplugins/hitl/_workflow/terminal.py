@@ -7,15 +7,19 @@ import contextlib
 import io
 import os
 import shlex
+import shutil
 import signal
 import sys
 import textwrap
 import threading
-from collections.abc import Sequence
+import unicodedata
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property, partial
 from typing import TextIO
+
+from pydantic import JsonValue
 
 from .._concurrency import background, in_daemon_thread
 from .._events.answers import Check, Submission, format_errors, local_responder
@@ -27,11 +31,11 @@ from .._forms.field_type import Choice, FormEntries, FormField
 from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue
 from .._storage.objects import without_secrets
-from .._storage.records import Request, Response
+from .._storage.records import Question, Request, Response
 from .._storage.store import new_nonce
-from .._text import clean, clean_line, encodable, quoted
+from .._text import clean, clean_line, encodable, invisible_characters, quoted
 from .._types import Channel
-from ..errors import HitlError, InvalidAnswer
+from ..errors import FieldError, HitlError, InvalidAnswer
 
 if os.name == "posix":
     import termios
@@ -89,6 +93,60 @@ def _open_keyboard() -> Keyboard | None:
     return None
 
 
+# Tool calls, whose arguments come from a model and may be meant to mislead
+
+READ_ONLY = " (read-only)"
+"""Ends the title of an attachment that is an argument of a tool call."""
+
+_MAX_CALL_LINES = 200
+_MAX_CALL_CHARACTERS = 10_000
+
+
+def why_not_shown(question: Question) -> str | None:
+    """If a terminal can't show all of a tool call, says why. Nobody may approve it there."""
+    form = Form(question.answer_schema)
+    if form.kind != "tool_call":
+        return None
+    call = form.proposed_call()
+    if any(each.label.endswith(READ_ONLY) for each in question.show):
+        return "This call has read-only arguments, which only the form shows."
+    if call.count("\n") >= _MAX_CALL_LINES or len(call) > _MAX_CALL_CHARACTERS:
+        return "This call is too long to check in a terminal."
+    if invisible_characters(call):
+        return "This call contains invisible characters."
+    return None
+
+
+def format_call(form: Form, value: JsonValue, indent: int) -> str:
+    """Formats a tool call, or the answer to one, for this terminal.
+
+    Marks each line that continues an argument, so that it can't pass for another argument. That includes long lines,
+    which the terminal would wrap without a mark.
+    """
+    mark = "\n  > "
+    columns = max(shutil.get_terminal_size().columns - indent - len(mark), 10)
+    arguments = (clean(each).split("\n") for each in form.format(value).lines())
+    return "\n".join(mark.join(row for line in lines for row in _wrap(line, columns)) for lines in arguments)
+
+
+def _wrap(line: str, columns: int) -> Iterator[str]:
+    start = used = 0
+    for index, character in enumerate(line):
+        width = 2 if unicodedata.east_asian_width(character) in ("W", "F") else 1
+        if used + width > columns:
+            yield line[start:index]
+            start, used = index, 0
+        used += width
+    yield line[start:]
+
+
+def quote_call(form: Form) -> str:
+    """The proposed arguments of a tool call, set off from our own messages."""
+    return textwrap.indent(format_call(form, {}, 4), "  | ")
+
+
+# Typed answers
+
 _DECISIONS = ("bool", "approval", "tool_call")
 
 
@@ -102,12 +160,16 @@ class TerminalReply:
 
     def instructions(self) -> str:
         asked = self.request.question
+        if why := why_not_shown(asked):
+            return (
+                f"{why} To run it, open the link.\nTo decline “{clean_line(asked.name)}” here, type n and press Enter."
+            )
         lines = []
         if asked.show:
             files = "1 attachment" if len(asked.show) == 1 else f"{len(asked.show)} attachments"
             lines.append(f"The form has {files} to look at first.")
         if self.form.kind == "tool_call":
-            lines += [f"  | {line}" for line in clean(self.form.proposed_call()).splitlines()]
+            lines += quote_call(self.form).splitlines()
         elif asked.initial is not None:
             lines.append(f"Suggested: {clean_line(self.form.text(asked.initial.value))}")
         labels = [clean_line(choice.label) for choice in self.field.choices]
@@ -131,9 +193,12 @@ class TerminalReply:
         return "\n".join([*lines, f"To answer “{clean_line(asked.name)}” here, {how}"])
 
     def entries(self, line: str) -> FormEntries:
-        """Returns the form data for a line. If it's invalid, it is rejected later, like on the page."""
+        """Returns the form data for a line. Most invalid lines are only rejected later, like on the page."""
         if self.form.kind in _DECISIONS:
             word, reason = self._decision(line.strip())
+            if (why := why_not_shown(self.request.question)) and word.lower() not in ("n", "no", "false"):
+                problem = f"{why} You can only decline it here. To run it, open the form."
+                raise InvalidAnswer(FieldError(field=ROOT, reason=problem))
             if self.form.has_reason:
                 return FormEntries([(f"{ROOT}.approved", word), (f"{ROOT}.reason", reason)])
             return FormEntries([(ROOT, line if reason else word)])
@@ -332,13 +397,13 @@ class Terminal:
     async def _answer(self, question: _Question, reply: TerminalReply, line: str) -> None:
         """Submits a typed line like the form does, with the same rules and errors."""
         service, request = question.service, question.request
-        submission = Submission(
-            value=reply.entries(line),
-            channel=Channel.TERMINAL,
-            responder=local_responder(),
-            idempotency_key=new_nonce(),
-        )
         try:
+            submission = Submission(
+                value=reply.entries(line),
+                channel=Channel.TERMINAL,
+                responder=local_responder(),
+                idempotency_key=new_nonce(),
+            )
             result = await service.answer(request, Credentials(response_path=request.response_path), submission)
             if isinstance(result, Check):
                 await print_message("The workflow is checking your answer.")

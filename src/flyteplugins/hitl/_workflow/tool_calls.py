@@ -26,7 +26,7 @@ from .._types import Status
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
 from .requests import create_event, validate_key
 from .runtime import current_runtime
-from .terminal import print_message
+from .terminal import READ_ONLY, print_message
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -179,7 +179,7 @@ class ToolCall:
                 prompt += f"\n\n**`{name}` contains invisible characters ({codes}), so it may not be what it seems.**"
             if name not in initial["arguments"]:
                 kind = show.Text if isinstance(value, str) else show.Json
-                attachments.append(kind(value, f"{label_from_name(name)} (read-only)"))
+                attachments.append(kind(value, label_from_name(name) + READ_ONLY))
         options.update(
             name=tool.name,
             prompt=prompt,

@@ -23,7 +23,7 @@ from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
 from .._storage.records import Request, Response
 from .._text import clean_line
 from .._types import Channel
-from .._workflow.terminal import has_numbers, key_of, parse_text
+from .._workflow.terminal import has_numbers, key_of, parse_text, quote_call, why_not_shown
 from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed
 from .questions import (
     check_as_json,
@@ -261,12 +261,16 @@ class FormPrompter:
         question = request.question
         if question.review is not None:
             raise _browser_only("A review")
+        if why := why_not_shown(question):
+            raise InvalidParameter(f"{why} Use the form (`flyte hitl open`), or pass `no` to decline it.")
         self._terminal = terminal
         self._form = Form(question.answer_schema)
         self.entries = self._form.blank() if question.initial is None else self._form.fill(question.initial.value)
         self.comment = comment
         prompt = "\n".join(f"  {line}".rstrip() for line in question.prompt.splitlines())
         terminal.note(f"{clean_line(question.name)}\n\n{prompt}\n")
+        if self._form.kind == "tool_call":
+            terminal.note(f"{quote_call(self._form)}\n")  # The prompts put each argument on one line.
         if question.show:
             terminal.note(f"To see the attachments ({len(question.show)}), run `flyte hitl open {request.request_id}`.")
         if request.deadline is not None:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta, timezone
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
@@ -36,6 +37,7 @@ from .._storage.store import Store
 from .._text import clean, clean_line, quoted
 from .._types import Status
 from .._workflow.runtime import checked_endpoint_path, endpoint_path
+from .._workflow.terminal import format_call, why_not_shown
 from ..errors import HitlError, InvalidParameter, RequestNotFound, StoreUnavailable
 from .session import ExitCode, Session, Terminal, command
 
@@ -383,6 +385,7 @@ async def script_app(store: Store, path: str, links: Links) -> str | None:
 # show
 
 _MAX_CHARACTERS = 1_000
+_LABEL_WIDTH = 12
 _MAX_CHECKS = 100
 _DELIVERY_FIELDS = {"kind", "service", "error", "attempted_at"}
 
@@ -458,8 +461,8 @@ def _detail_lines(details: _Details, now: datetime) -> Iterator[str]:
     yield from ("", *(f"  {line}".rstrip() for line in question.prompt.splitlines()), "")
     for label, text in _labeled_details(details, now):
         first, *others = text.splitlines() or [""]
-        yield f"{label:<12}{first}"
-        yield from (" " * 12 + line for line in others)
+        yield f"{label:<{_LABEL_WIDTH}}{first}"
+        yield from (" " * _LABEL_WIDTH + line for line in others)
     yield from ("", "History")
     yield from (f"  {format_local(when)}  {event}" for when, event in _history(details))
     if details.deliveries:
@@ -471,13 +474,16 @@ def _detail_lines(details: _Details, now: datetime) -> Iterator[str]:
 
 def _labeled_details(details: _Details, now: datetime) -> Iterator[tuple[str, str]]:
     request, question, outcome = details.request, details.request.question, details.outcome
-    as_text = Form(question.answer_schema).text
+    form = Form(question.answer_schema)
+    as_text = partial(format_call, form, indent=_LABEL_WIDTH) if form.kind == "tool_call" else form.text
     yield "Status", details.status.value
     yield "Type", question.data_type
     if outcome is None:
         yield "Accepts", clean_line(_accepted_values(request), _MAX_CHARACTERS)
         if question.initial is not None:
             yield "Prefilled", as_text(question.initial.value)
+        if why := why_not_shown(question):
+            yield "Warning", f"{why} See `flyte hitl open {request.request_id}`."
         if question.review is not None:
             yield "Reviewed", f"{details.decided:,} of {question.review.count:,} items"
     origin = request.origin
