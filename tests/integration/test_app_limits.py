@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
+import resource
+import selectors
 import socket
 import sys
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import timedelta
 from pathlib import Path
@@ -20,7 +23,7 @@ from flyte.io import File
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from tests.support.pages import Page, parse_problem
-from tests.support.proxies import Fault, fault_proxy, matching
+from tests.support.proxies import Fault, matching
 from tests.support.sites import ALWAYS, UNKNOWN_ID, FaultySite, Question, Site, running_site
 from tests.support.stores import RunningStore, use_env
 
@@ -150,6 +153,17 @@ def test_review_only_saves_what_can_be_submitted(site: Site) -> None:
     assert site.client.post("/review/submit", data={**access, "seen": "1"}).status_code == 303
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_long_decisions_of_many_reviews_do_not_stay_in_memory(site: Site) -> None:
+    before = reset_peak_memory(site)
+    for _ in range(15):
+        link = site.review(["item"], Annotated[str, Field(max_length=4 * MB)])
+        decisions = [{"items": [0], "value": "😀" + "x" * 3 * MB}]
+        body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+        assert site.client.post("/review/progress", json=body).status_code == 200
+    assert reset_peak_memory(site) - before < 100 * MB
+
+
 def test_decisions_share_the_time_for_patterns(site: Site) -> None:
     slow = Annotated[str, Field(pattern=re.compile("^(a+)+$|!"))]
     link = site.review(range(500), slow)
@@ -192,20 +206,6 @@ def test_invalid_changes_do_not_keep_the_table_in_memory(site: Site) -> None:
     assert memory_of(site) - before < 60 * MB
 
 
-def test_uploads_to_one_question_cannot_take_all_connections(broken: FaultySite) -> None:
-    link = broken.site.ask(File)
-    broken.proxy.fail(matching("PUT", "/uploads/"), Fault.delay(60), ALWAYS)
-    address = f"/upload/{link.request_id}?token={link.token}"
-    with ThreadPoolExecutor(66) as threads:
-        # Only the first has to be long: it keeps its turn until the store has its first part.
-        threads.submit(broken.site.client.post, address, content=bytes(9 * MB))
-        while not any(method == "PUT" and "/uploads/" in path for method, path in broken.proxy.requests):
-            broken.site.client.get("/health")
-        calls = [threads.submit(broken.site.client.post, address, content=b"x") for _ in range(64)]
-        assert next(as_completed(calls)).result().status_code == 429
-        broken.proxy.clear()
-
-
 def test_pages_do_not_repeat_megabytes_of_escaped_text(site: Site) -> None:
     link, text = site.ask(str, max_characters=MB), "<" * MB
     replies = [site.send_form(link, f"{text}!"), site.send_form(link, "", comment=text)]
@@ -214,54 +214,73 @@ def test_pages_do_not_repeat_megabytes_of_escaped_text(site: Site) -> None:
     assert [len(reply.content) < 2 * MB for reply in replies] == [True] * 3
 
 
-@pytest.mark.parametrize("route", ["form", "status", "submit"])
-def test_one_question_cannot_take_all_connections(broken: FaultySite, route: str) -> None:
+@pytest.mark.parametrize("has_link", [True, False], ids=["with a link", "without a link"])
+@pytest.mark.parametrize(
+    "call",
+    [
+        "GET /form/{id}?token={token}",
+        "GET /status/{id}?token={token}",
+        "GET /table/{id}?token={token}",
+        "POST /upload/{id}?token={token}",
+        "POST /submit/json",
+    ],
+)
+def test_one_client_cannot_take_all_connections(broken: FaultySite, call: str, has_link: bool) -> None:
     site = broken.site
-    link, other = site.ask(), site.ask()
+    link, other = site.ask(File), site.ask(str, max_characters=MB)
+    token = link.token if has_link else "wrong"
+    body = json.dumps({"request_id": link.request_id, "token": token, "value": 1})
+    sent = f"{call.format(id=link.request_id, token=token)} HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}"
     broken.proxy.fail(matching("GET", link.request_id[-10:]), Fault.delay(60), ALWAYS)
-
-    def call() -> httpx.Response:
-        if route == "submit":
-            return site.send_json(link, "maybe")
-        return site.client.get(f"/{route}/{link.request_id}?token={link.token}")
-
-    with ThreadPoolExecutor(33) as threads:
-        assert next(as_completed([threads.submit(call) for _ in range(33)])).result().status_code == 429
+    with ExitStack() as stack, selectors.DefaultSelector() as replies:
+        for _ in range(130):
+            client = stack.enter_context(begun(site, sent.encode()))
+            replies.register(client, selectors.EVENT_READ, client)
+        assert replies.select(30)[0][0].data.recv(12) == b"HTTP/1.1 429"
         assert site.client.get(other.form_url).status_code == 200
+        assert site.send_json(other, "x" * 100_000).status_code == 200
         broken.proxy.clear()
 
 
-@pytest.mark.parametrize("route", ["form", "status", "submit"])
-def test_requests_without_a_link_share_one_queue(broken: FaultySite, route: str) -> None:
+def test_many_people_can_open_one_link_at_once(site: Site) -> None:
+    link = site.ask()
+    head = f"GET /form/{link.request_id}?token={link.token} HTTP/1.1\r\n\r\n"
+    with ExitStack() as stack:
+        clients = [stack.enter_context(begun(site, head.encode())) for _ in range(100)]
+        assert {client.recv(12) for client in clients} == {b"HTTP/1.1 200"}
+
+
+def test_clients_that_hang_up_do_not_block_others(broken: FaultySite) -> None:
     site, link = broken.site, broken.site.ask()
     broken.proxy.fail(matching("GET", "a" * 10), Fault.delay(60), ALWAYS)
-
-    def call(request_id: str, token: str = "") -> int:
-        if route == "submit":
-            return site.send_json(link, True, request_id=request_id, token=token).status_code
-        return site.client.get(f"/{route}/{request_id}?token={token}").status_code
-
-    with ThreadPoolExecutor(33) as threads:
-        calls = [threads.submit(call, "a" * 25 + last) for last in "bcdefghijkl" * 3]
-        assert next(as_completed(calls)).result() == 429
-        assert (call(link.request_id), call(link.request_id, link.token)) == (429, 200)
-        broken.proxy.clear()
+    for _ in range(12):
+        for _ in range(50):
+            begun(site, f"GET /table/{UNKNOWN_ID} HTTP/1.1\r\n\r\n".encode()).close()
+        assert site.client.get("/health").status_code == 200
+    assert site.client.get(link.form_url).status_code == 200
+    broken.proxy.clear()
 
 
-def test_requests_of_clients_that_hang_up_do_not_pile_up(s3_server: RunningStore, tmp_path: Path) -> None:
-    with (
-        fault_proxy(s3_server.port) as proxy,
-        use_env(proxy.environment(s3_server)),
-        running_site(s3_server.fresh(), tmp_path) as site,
-    ):
-        proxy.fail(matching("GET", "a" * 10), Fault.delay(60), ALWAYS)
-        statuses = set()
-        for _ in range(25):
-            for _ in range(20):
-                begun(site, f"GET /table/{UNKNOWN_ID} HTTP/1.1\r\n\r\n".encode()).close()
-            statuses.add(site.client.get("/health").status_code)
-        proxy.clear()
-        assert statuses == {200, 503}
+def test_silent_connections_do_not_interrupt_a_slow_upload(site: Site) -> None:
+    link = site.ask(File)
+    head = f"POST /upload/{link.request_id}?token={link.token} HTTP/1.1\r\nContent-Length: 1\r\n"
+    with begun(site, f"{head}Expect: 100-continue\r\n\r\n".encode()) as upload, ExitStack() as stack:
+        assert upload.recv(100).startswith(b"HTTP/1.1 100")
+        silent = [stack.enter_context(begun(site, b"")) for _ in range(260)]
+        assert silent[0].recv(1) == b""
+        upload.sendall(b"x")
+        assert upload.recv(12) == b"HTTP/1.1 201"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="limits the files of another process")
+def test_long_page_opens_without_room_for_temporary_files(site: Site) -> None:
+    link = site.ask(str, initial="x" * 200_000, max_characters=MB)
+    _, most = before = resource.prlimit(site.pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(site.pid, resource.RLIMIT_FSIZE, (100_000, most))
+    try:
+        assert "x" * 200_000 in site.client.get(link.form_url).text
+    finally:
+        resource.prlimit(site.pid, resource.RLIMIT_FSIZE, before)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
@@ -351,7 +370,7 @@ def test_simultaneous_requests_share_a_large_question(site: Site) -> None:
     before = reset_peak_memory(site)
     head = f"GET /attachment/{link.request_id}/0?token={link.token} HTTP/1.1\r\nHost: x\r\n\r\n"
     with ExitStack() as stack:
-        clients = [stack.enter_context(begun(site, head.encode())) for _ in range(150)]
+        clients = [stack.enter_context(begun(site, head.encode())) for _ in range(120)]
         assert {client.recv(12) for client in clients} == {b"HTTP/1.1 200"}
 
     assert memory_of(site) - before < 100 * MB

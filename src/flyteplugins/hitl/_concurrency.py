@@ -26,7 +26,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
 from flyte.syncify import syncify
 from typing_extensions import TypeVarTuple, Unpack
 
-from .errors import HitlError, StoreError, TooManyAnswers
+from .errors import HitlError, StoreError
 
 S = TypeVar("S")
 T = TypeVar("T")
@@ -428,40 +428,39 @@ class Slots:
     """Limits how many blocks run at a time in this process, on any event loop.
 
     Each owner runs one block at a time, and the owners take turns. That way, a busy owner can't starve the others.
-
-    Args:
-        per_owner: How many blocks an owner may have. More of them raise `TooManyAnswers`.
     """
 
-    def __init__(self, count: int, per_owner: int | None = None) -> None:
-        self._per_owner = per_owner
+    def __init__(self, count: int) -> None:
         self._count = count
         self._lock = threading.Lock()
-        self._blocks: dict[object, list[object]] = {}  # By owner. The first block of the first `count` owners runs.
+        # By owner. The first block of the first `count` owners runs. asyncio's own futures belong to one loop.
+        self._turns: dict[object, list[Future[None]]] = {}
 
     @asynccontextmanager
     async def acquire(self, owner: object = None) -> AsyncIterator[None]:
         """Waits for a free slot, and keeps it until the block ends. By default, each block has its own owner."""
-        block = object()
-        owner = owner or block
+        turn: Future[None] = Future()
+        turn.set_running_or_notify_cancel()  # Its result may be set just after the caller was canceled.
+        owner = owner or turn
         with self._lock:
-            if len(self._blocks.get(owner, ())) == self._per_owner:
-                raise TooManyAnswers("The app is busy with too many requests like this one. Try again in a moment.")
-            self._blocks.setdefault(owner, []).append(block)
+            self._turns.setdefault(owner, []).append(turn)
+            self._start_turns()
         try:
-            while not self._may_run(owner, block):  # noqa: ASYNC110  # asyncio's semaphores belong to one loop.
-                await asyncio.sleep(0.02)
+            if not turn.done():
+                await asyncio.wrap_future(turn)
             yield
         finally:
             with self._lock:
-                blocks = self._blocks[owner]
-                was_first = blocks[0] is block
-                blocks.remove(block)
+                turns = self._turns[owner]
+                was_first = turns[0] is turn
+                turns.remove(turn)
                 if was_first:
-                    del self._blocks[owner]
-                    if blocks:
-                        self._blocks[owner] = blocks  # Goes last.
+                    del self._turns[owner]
+                    if turns:
+                        self._turns[owner] = turns  # Goes last.
+                    self._start_turns()
 
-    def _may_run(self, owner: object, block: object) -> bool:
-        with self._lock:
-            return self._blocks[owner][0] is block and owner in islice(self._blocks, self._count)
+    def _start_turns(self) -> None:
+        for turns in islice(self._turns.values(), self._count):
+            if not turns[0].done():
+                turns[0].set_result(None)

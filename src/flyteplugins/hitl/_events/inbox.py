@@ -148,10 +148,11 @@ async def open_requests(service: Service, limit: int | None = None, only: InboxF
             for found in await asyncio.gather(*(_read(service, each, only) for each in batch)):
                 if isinstance(found, DamagedRecord):
                     damaged.append(found)
+                elif found is not None and len(requests) == limit:
+                    more += 1
                 elif found is not None:
                     requests.append(found)
-    shown = requests[:limit]
-    return OpenRequests(requests=shown, damaged=damaged, more=more + len(requests) - len(shown))
+    return OpenRequests(requests=requests, damaged=damaged, more=more)
 
 
 async def open_ids(service: Service, only: InboxFilter) -> AsyncGenerator[str, None]:

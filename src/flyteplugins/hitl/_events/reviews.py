@@ -10,6 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from pydantic import JsonValue
+from pydantic_core import to_json
 
 from .._concurrency import gather_limited, in_thread
 from .._forms.containers import decision_schema
@@ -287,6 +288,7 @@ MAX_NONCES = 1_000
 """A batch that is sent again after this many others counts as a new one."""
 
 _CACHED_LOGS = 32
+_CACHED_BYTES = 2 * 1024 * 1024  # As JSON, and in addition to the latest log. Parsed, they take up to 60 MB.
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -324,6 +326,7 @@ class Progress:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._cache: OrderedDict[str, ReviewState] = OrderedDict()
+        self._sizes: dict[str, int] = {}
 
     async def review_state(self, request_id: str) -> ReviewState:
         state = self._cache.get(request_id) or await self._last_snapshot(request_id)
@@ -370,8 +373,11 @@ class Progress:
         cached = self._cache.pop(request_id, None)
         # Concurrent calls may finish in any order.
         self._cache[request_id] = state if cached is None or cached.number <= state.number else cached
-        while len(self._cache) > _CACHED_LOGS:
-            self._cache.popitem(last=False)
+        if cached is None or cached.number < state.number:
+            self._sizes[request_id] = len(to_json(state.decided))
+        while len(self._cache) > _CACHED_LOGS or sum(self._sizes.values()) > self._sizes[request_id] + _CACHED_BYTES:
+            oldest, _ = self._cache.popitem(last=False)
+            del self._sizes[oldest]
 
 
 def _batch_path(request_id: str, number: int) -> str:

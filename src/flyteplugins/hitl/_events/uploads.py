@@ -40,7 +40,7 @@ UNKNOWN_TYPE = "application/octet-stream"
 _MAX_RAW_NAME_CHARACTERS = 1_000
 _IN_MEMORY_BYTES = 64 * 1024
 
-_upload_slots = Slots(4, per_owner=64)
+_upload_slots = Slots(4)
 """Limits the parts of uploads in memory. Each takes up to 25 MB until the store has it."""
 
 

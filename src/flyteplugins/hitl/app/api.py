@@ -27,8 +27,9 @@ from .state import (
     ResponsePath,
     SubmissionNumber,
     Token,
+    admit,
     proof_of_app,
-    request_in_turn,
+    read_request,
     responder_of,
     state_of,
     take_turn,
@@ -165,7 +166,7 @@ async def status(
     submission: SubmissionNumber = None,
 ) -> RequestState:
     """Returns whether a question is open, and its outcome if it isn't."""
-    request = await request_in_turn(http_request, request_id, Credentials(token=token, response_path=response_path))
+    request = await read_request(http_request, request_id, Credentials(token=token, response_path=response_path))
     response, check, current = await _read_state(state_of(http_request), request, submission)
     outcome = None
     if response is not None:
@@ -201,6 +202,7 @@ async def health(http_request: HttpRequest) -> Health:
 @router.get("/ready", summary="Check that the app can use its store")
 async def ready(http_request: HttpRequest) -> Ready:
     """Reads from the store each time, and writes to it once a minute. Don't restart the app when this fails."""
+    admit(http_request, "readiness checks")
     service = state_of(http_request).service
     links = await service.reload_links()
     await service.store.check_writable(max_age_seconds=60)
@@ -216,7 +218,8 @@ async def state_for_page(
     proof = proof_of_app(token, http_request)
     state = state_of(http_request)
     try:
-        await with_timeout(_TURN_SECONDS, take_turn(http_request, request_id))
+        admit(http_request, request_id)
+        await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))
         request = await state.service.request(request_id)
         response, check, current = await _read_state(state, request, submission)
     except (StoreError, TooManyAnswers, asyncio.TimeoutError):

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import ExitStack
 from functools import cached_property
-from tempfile import SpooledTemporaryFile
-from typing import Any
+from io import BytesIO
+from tempfile import TemporaryFile
+from typing import IO, Any
 
 from fastapi.applications import FastAPI
 from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
@@ -74,7 +77,7 @@ class _App(FastAPI):
     @cached_property
     def _handler(self) -> ASGIApp:
         routes = AsyncExitStackMiddleware(ErrorsMiddleware(AsyncExitStackMiddleware(self.router)), EXIT_STACK)
-        return HeadersMiddleware(BufferingMiddleware(routes))
+        return BufferingMiddleware(HeadersMiddleware(routes))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         scope["app"] = self
@@ -135,39 +138,43 @@ _PIECE_BYTES = 64 * 1024
 
 
 class BufferingMiddleware:
-    """Sends replies after the app is done, except streams, so that slow clients don't keep it busy."""
+    """Sends long replies from a file after the app is done, so that slow clients take neither its turns nor memory."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        head: Message | None = None
-        is_complete = False
-        with SpooledTemporaryFile(max_size=_PIECE_BYTES) as reply:
+        reply: IO[bytes] | None = None
 
-            async def buffer(message: Message) -> None:
-                nonlocal head, is_complete
-                if message["type"] == "http.response.start":
-                    head = message
-                elif head is None:
-                    await send(message)
-                elif message.get("more_body"):
-                    await send(head)
-                    head = None
-                    await send(message)
-                else:
-                    await in_thread(reply.write, message.get("body", b""))
-                    is_complete = True
-
-            await self._app(scope, receive, buffer)
-            if head is None or not is_complete:
+        async def buffer(message: Message) -> None:
+            nonlocal reply
+            body = message.get("body", b"")
+            if message.get("more_body") or len(body) <= _PIECE_BYTES:
+                await send(message)
                 return
-            size = reply.tell()
-            reply.seek(0)
-            for start in range(0, size or 1, _PIECE_BYTES):
-                piece = await in_thread(reply.read, _PIECE_BYTES)
-                if start == 0:
-                    # Not earlier: after the head of an empty reply, clients send their next request at once.
-                    await send(head)
-                is_last = start + _PIECE_BYTES >= size
-                await send({"type": "http.response.body", "body": piece, "more_body": not is_last})
+            try:
+                reply = await in_thread(_temporary_file, body)
+            except OSError:  # The disk is full. The request keeps its turn, which limits the replies in memory.
+                await _send_file(BytesIO(body), send)
+
+        await self._app(scope, receive, buffer)
+        if reply is not None:
+            await _send_file(reply, send)
+
+
+def _temporary_file(content: bytes) -> IO[bytes]:
+    with ExitStack() as on_error:
+        file = on_error.enter_context(TemporaryFile())
+        file.write(content)
+        file.flush()
+        on_error.pop_all()
+    return file
+
+
+async def _send_file(file: IO[bytes], send: Send) -> None:
+    with file:
+        size = file.seek(0, os.SEEK_END)
+        file.seek(0)
+        while file.tell() < size:
+            piece = await in_thread(file.read, _PIECE_BYTES)
+            await send({"type": "http.response.body", "body": piece, "more_body": file.tell() < size})

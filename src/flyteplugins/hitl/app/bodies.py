@@ -6,7 +6,7 @@ import contextlib
 import json
 import os
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from tempfile import SpooledTemporaryFile
@@ -19,7 +19,7 @@ from starlette.datastructures import FormData, UploadFile
 from starlette.formparsers import MultiPartException, MultiPartParser
 from starlette.requests import Request as HttpRequest
 
-from .._concurrency import Slots, in_thread
+from .._concurrency import in_thread
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._forms.field_type import FormEntries, Pair
@@ -37,7 +37,7 @@ from ..errors import (
     StoreUnavailable,
     UploadTooLarge,
 )
-from .state import ANYONE, EXIT_STACK, MAX_WAITING, Number, queue_for, state_of
+from .state import ANYONE, Number, admit, owner_of, read_request, state_of, take_turn, turn
 
 
 class Access(BaseModel):
@@ -217,12 +217,11 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
     query = http_request.query_params
     if media_type == "multipart/form-data" and "request_id" in query:
         credentials = Credentials(token=query.get("token"), response_path=query.get("response_path"))
-        request = await state_of(http_request).service.authorized_request(query["request_id"], credentials)
+        request = await read_request(http_request, query["request_id"], credentials, takes_turn=False)
         if Form(request.question.answer_schema).takes_files:
             # An error page shows the question, and a response path doesn't give access to that.
             body = await _read_form_with_files(kind, http_request, request, is_visible=credentials.opens_pages)
-            slot = state_of(http_request).answers.acquire(request.request_id)
-            await http_request.scope[EXIT_STACK].enter_async_context(slot)
+            await take_turn(http_request, state_of(http_request).limits.answers)
             return body
 
     async def parsed(content: IO[bytes]) -> FormT:
@@ -240,7 +239,8 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 _SMALL_BYTES = 64 * 1024  # Larger bodies may take a second to validate.
 _SMALL_PARTS = 2_000  # Once parsed, each value takes up to 200 bytes, however short it is.
 
-_parse_slots = Slots(1, MAX_WAITING)  # Each large body takes up to 100 MB.
+_CREDENTIALS = re.compile(r'"(request_id|token|response_path)"\s*:\s*"([^"]*)"')
+_END_BYTES = 4096
 
 
 def too_large(limit: int) -> BodyTooLarge:
@@ -258,30 +258,33 @@ def declared_length(http_request: HttpRequest) -> int:
 
 async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitable[BodyT]]) -> BodyT:
     """Receives and parses a body. Until the reply is sent, the app handles no other answer to the same question."""
-    state, stack = state_of(http_request), http_request.scope[EXIT_STACK]
+    limits = state_of(http_request).limits
+    if (owner := await _owner_in(http_request, http_request.query_params)) != ANYONE:
+        admit(http_request, owner)
     async with _spool_body(http_request) as content:
-        is_large = content.seek(0, os.SEEK_END) > _SMALL_BYTES
+        size = content.seek(0, os.SEEK_END)
         content.seek(0)
-        is_large = is_large or sum(map(content.read().count, b"[{,&")) > _SMALL_PARTS
+        is_large = size > _SMALL_BYTES or sum(map(content.read().count, b"[{,&")) > _SMALL_PARTS
         content.seek(0)
         if not is_large:
             body = await parse(content)
-            queue = await queue_for(http_request, body.request_id, body.credentials)
-            await stack.enter_async_context(state.answers.acquire(queue))
+            admit(http_request, await owner_of(http_request, body.request_id, body.credentials))
+            await take_turn(http_request, limits.answers)
             return body
-        query = http_request.query_params
-        queue = await queue_for(http_request, query.get("request_id", ""), Credentials(token=query.get("token")))
-        if queue == ANYONE:
-            # Parses it twice, because it must not take up memory while it waits for its turn.
-            async with _parse_slots.acquire(ANYONE):
-                body = await parse(content)
-                queue = await queue_for(http_request, body.request_id, body.credentials)
-                del body
-            content.seek(0)
-        await stack.enter_async_context(state.answers.acquire(queue))
-        # Until the reply is sent, because validating the body takes the most time and memory.
-        await stack.enter_async_context(state.large_bodies.acquire())
+        # Parsing has to wait for a turn, so look for credentials before and after the value. They only pick the queue.
+        ends = content.read(_END_BYTES)
+        content.seek(max(0, size - _END_BYTES))
+        ends = content.read() + ends
+        content.seek(0)
+        admit(http_request, await _owner_in(http_request, dict(_CREDENTIALS.findall(ends.decode("latin-1")))))
+        await take_turn(http_request, limits.answers)
+        await take_turn(http_request, limits.large_bodies)
         return await parse(content)
+
+
+async def _owner_in(http_request: HttpRequest, fields: Mapping[str, str]) -> str:
+    credentials = Credentials(token=fields.get("token"), response_path=fields.get("response_path"))
+    return await owner_of(http_request, fields.get("request_id", ""), credentials)
 
 
 @contextlib.asynccontextmanager
@@ -433,20 +436,14 @@ async def _parse_multipart(
 
 _MAX_FILES = 200
 
-_receive_slots = Slots(4, MAX_WAITING)  # Each form takes up to `max_upload_bytes` on disk.
-_store_slots = Slots(2)  # Each form is split into as many temporary files as it contains.
-
 
 async def _read_form_with_files(
     kind: type[FormT], http_request: HttpRequest, request: Request, *, is_visible: bool
 ) -> FormT:
-    max_upload_bytes, owner = state_of(http_request).settings.max_upload_bytes, request.request_id
+    max_upload_bytes, limits = state_of(http_request).settings.max_upload_bytes, state_of(http_request).limits
     # Until the reply is sent, because parsed forms must not pile up in memory.
-    await http_request.scope[EXIT_STACK].enter_async_context(_receive_slots.acquire(owner))
-    async with (
-        _spool_body(http_request, max_upload_bytes) as content,
-        _store_slots.acquire(owner),
-    ):
+    await take_turn(http_request, limits.file_forms)
+    async with _spool_body(http_request, max_upload_bytes) as content, turn(http_request, limits.parsed_file_forms):
         pairs, files = await _parse_multipart(http_request, content, _MAX_FILES)
         try:
             body = _form_body(kind, pairs)

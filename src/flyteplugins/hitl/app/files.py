@@ -6,7 +6,7 @@ import asyncio
 import json
 import logging
 import re
-from collections.abc import Callable
+from collections.abc import AsyncIterable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from typing import Annotated, Any
@@ -21,7 +21,7 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 from starlette.responses import StreamingResponse
 
-from .._concurrency import Slots, in_thread
+from .._concurrency import in_thread
 from .._content.markdown import render_markdown
 from .._events.links import Credentials, derive_key
 from .._events.uploads import UNKNOWN_TYPE, check_size, file_field, peek, safe_name
@@ -30,7 +30,18 @@ from .._storage.records import Attachment, Request, StoredFile
 from ..errors import AttachmentNotFound, FieldError, InvalidAnswer, StoreError
 from .bodies import declared_length
 from .rendering import base_of
-from .state import EXIT_STACK, FILES, HEAD_ONLY, Number, RequestByTokenOrPath, Token, state_of, token_of_key
+from .state import (
+    EXIT_STACK,
+    FILES,
+    HEAD_ONLY,
+    Number,
+    RequestByTokenOrPath,
+    Token,
+    read_request,
+    state_of,
+    token_of_key,
+    turn,
+)
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -191,7 +202,7 @@ async def _by_token_or_key(
 ) -> Request:
     if key is not None:
         token = await token_of_key(http_request, request_id, key, FILES)
-    return await state_of(http_request).service.authorized_request(request_id, Credentials(token=token))
+    return await read_request(http_request, request_id, Credentials(token=token), takes_turn=False)
 
 
 _RequestByTokenOrKey = Annotated[Request, Depends(_by_token_or_key)]
@@ -229,9 +240,10 @@ async def attachment(
     status = 200 if part is None else 206
     if http_request.scope.get(HEAD_ONLY):
         return HttpResponse(status_code=status, headers=headers)
-    # Reads the first chunk now, while the app can still reply with an error.
-    _, chunks = await peek(Blobs(state_of(http_request).service.store).stream(stored.digest, sent.start, sent.stop))
-    return StreamingResponse(chunks, status_code=status, headers=headers)
+    chunks = Blobs(state_of(http_request).service.store).stream(stored.digest, sent.start, sent.stop)
+    return StreamingResponse(
+        await _start_download(http_request, chunks, number or 0), status_code=status, headers=headers
+    )
 
 
 @router.get(
@@ -245,9 +257,18 @@ async def table(http_request: HttpRequest, request: _RequestByTokenOrKey) -> Htt
     stored = request.question.table
     if stored is None:
         raise AttachmentNotFound("This question has no table to edit. Open its form.")
-    _, chunks = await peek(Blobs(state_of(http_request).service.store).stream(stored.digest, 0, stored.size))
+    chunks = Blobs(state_of(http_request).service.store).stream(stored.digest, 0, stored.size)
     headers = {**_HEADERS, "Content-Length": str(stored.size), "Accept-Ranges": "none"}
-    return StreamingResponse(chunks, media_type=stored.media_type, headers=headers)
+    return StreamingResponse(await _start_download(http_request, chunks), media_type=stored.media_type, headers=headers)
+
+
+async def _start_download(
+    connection: HTTPConnection, chunks: AsyncIterable[bytes], number: int = 0
+) -> AsyncIterable[bytes]:
+    """Reads the first chunk while the app can still reply with an error. A page may load several files at once."""
+    async with turn(connection, state_of(connection).limits.downloads, number % _READS_AT_ONCE):
+        _, chunks = await peek(chunks)
+    return chunks
 
 
 def _stored_file(request: Request, number: int | None, file: int | None) -> StoredFile:
@@ -288,8 +309,6 @@ def requested_range(size: int, header: str | None) -> range | None:
 
 # Uploads
 
-_check_slots = Slots(4, per_owner=64)
-
 
 class UploadedFile(BaseModel):
     """An uploaded file."""
@@ -318,10 +337,10 @@ async def upload(
     """Stores a file and returns its ID. The question stays open until you answer with that ID."""
     state = state_of(http_request)
     # If the question is closed, the error contains its answer, which may be long. Then the turn lasts until the reply.
-    turn = await http_request.scope[EXIT_STACK].enter_async_context(AsyncExitStack())
-    await turn.enter_async_context(_check_slots.acquire(request.request_id))
+    check = await http_request.scope[EXIT_STACK].enter_async_context(AsyncExitStack())
+    await check.enter_async_context(turn(http_request, state.limits.reads))
     await state.service.check_open(request)
-    await turn.aclose()
+    await check.aclose()
     found = file_field(request.question, field)
     if found is None:
         reason = "The question has no such field for a file. Send `value`, or a name such as `value.scan`."
@@ -353,4 +372,5 @@ async def download(http_request: HttpRequest, request: RequestByTokenOrPath, upl
         "Content-Length": str(record.size),
         "Content-Security-Policy": "default-src 'none'; sandbox",
     }
-    return StreamingResponse(uploads.content(record), media_type=UNKNOWN_TYPE, headers=headers)
+    chunks = await _start_download(http_request, uploads.content(record))
+    return StreamingResponse(chunks, media_type=UNKNOWN_TYPE, headers=headers)

@@ -31,8 +31,8 @@ from .._types import SEALED
 from .._version import __version__
 from ..errors import AccessDenied, DamagedRecord, RequestNotFound
 from .bodies import Access
-from .rendering import base_of, format_answer, render
-from .state import EXIT_STACK, proof_of_app, responder_of, state_of, take_turn
+from .rendering import base_of, format_answer, markup, render
+from .state import admit, proof_of_app, responder_of, state_of, take_turn, turn
 
 router = APIRouter(default_response_class=HTMLResponse)
 
@@ -146,7 +146,7 @@ async def current_inbox(connection: HTTPConnection, *, takes_turn: bool = True) 
     state, given = state_of(connection), connection.query_params
     key = _given_key(connection)
     if state.settings.identity_header is not None and key in (None, ALL_RUNS):
-        responder_of(connection)
+        admit(connection, f"inbox of {responder_of(connection)}")
         key, only = ALL_RUNS, ALL_QUESTIONS
     elif key is None:
         return None
@@ -155,15 +155,17 @@ async def current_inbox(connection: HTTPConnection, *, takes_turn: bool = True) 
     later = await _request(connection, only, given.get("later"))
     answered = await _request(connection, only, given.get("answered"))
     if answered is not None and takes_turn:
-        await take_turn(connection, answered.request_id)
+        await take_turn(connection, state.limits.reads)
     response = None if answered is None else await state.service.response(answered)
     pair = None if answered is None or response is None else (answered, response)
     return Inbox(key=key, only=only, later=later, answered=pair)
 
 
 async def _filter_for_scope(connection: HTTPConnection, scope: str) -> InboxFilter:
+    admit(connection, scope)
     service = state_of(connection).service
-    own = await requests_in_message(service.store, scope) or await service.markers.keyed(scope)
+    async with turn(connection, state_of(connection).limits.listings):
+        own = await requests_in_message(service.store, scope) or await service.markers.keyed(scope)
     return InboxFilter(scope=scope, own=own)
 
 
@@ -192,18 +194,21 @@ async def home(
     """Lists the questions that are waiting for an answer. Without a key, explains what this app is."""
     current = await current_inbox(http_request)
     if current is None:
-        return await render(http_request, "home.html", version=__version__)
+        return HTMLResponse(markup(http_request, "home.html", version=__version__))
     state = state_of(http_request)
     answered = "" if current.answered is None else current.answered[0].request_id
     links = await state.service.links()
     key, search = links.inbox_key(current.only.scope), Search(q=q.strip(), run=run, task=task)
     more, version = 0, await _version(http_request, current.only)
     # Reading many answers takes time and memory, so inboxes take turns.
-    await http_request.scope[EXIT_STACK].enter_async_context(state.pages.acquire(current.only.scope))
+    await take_turn(http_request, state.limits.pages)
     rows: list[tuple[Request, Response | None, str]] = []
     if closed:
         async for request, response in closed_requests(state.service, _MAX_CLOSED, current.only):
             answer = truncate(await in_thread(format_answer, response, request))
+            # Values may have megabytes, and the page doesn't need them anymore.
+            question = request.question.model_copy(update={"initial": None, "on_timeout": None})
+            request = request.model_copy(update={"question": question})
             rows.append((request, response.model_copy(update={"value": None}), answer))
     else:
         last = await _request(http_request, current.only, after)
@@ -247,7 +252,8 @@ async def next_question(
     answered_query = f"&{urlencode({'answered': answered})}" if current.answered else ""
     deadline = asyncio.get_running_loop().time() + _NEXT_SECONDS
     while True:
-        found = await open_requests(state.service, 1, only)
+        async with turn(http_request, state.limits.listings):
+            found = await open_requests(state.service, 1, only)
         if found.requests:
             token = (await state.service.links()).token(found.requests[0].request_id)
             page = Access(request_id=found.requests[0].request_id, token=token).page
@@ -274,7 +280,8 @@ async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "",
 
 async def _version(connection: HTTPConnection, only: InboxFilter) -> str:
     """A hash that changes when a question is asked or closed."""
-    request_ids = [each async for each in open_ids(state_of(connection).service, only)]
+    async with turn(connection, state_of(connection).limits.listings):
+        request_ids = [each async for each in open_ids(state_of(connection).service, only)]
     return hashlib.sha256("".join(request_ids).encode()).hexdigest()[:16]
 
 

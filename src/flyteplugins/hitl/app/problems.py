@@ -20,7 +20,7 @@ from pydantic.json_schema import JsonSchemaMode, models_json_schema
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect
 from starlette.requests import Request as HttpRequest
-from starlette.responses import JSONResponse
+from starlette.responses import HTMLResponse, JSONResponse
 from starlette.responses import Response as HttpResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -41,7 +41,7 @@ from ..errors import (
     TooManyAnswers,
 )
 from .bodies import DecisionBody, FormAttempt, FormBody
-from .rendering import render
+from .rendering import markup, render
 from .state import state_of
 from .views import form_page, outcome_page
 
@@ -132,6 +132,9 @@ class ErrorsMiddleware:
             elif not isinstance(error, ClientDisconnect):
                 response = await _reply(HttpRequest(scope, receive), error)
                 await response(scope, receive, send)
+        finally:
+            # The server keeps the scope for as long as the connection is open, and a form may have megabytes.
+            scope.get("state", {}).pop("attempt", None)
 
 
 async def _reply(http_request: HttpRequest, error: Exception) -> HttpResponse:
@@ -221,7 +224,10 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
         if isinstance(error, (StoreUnavailable, TooManyAnswers)) and not is_review:
             secrets = frozenset() if request is None else form_to_fill(request).secret_names(body.entries)
             typed = body.model_copy(update={"secrets": body.secrets | secrets})
-    uploads = {name for name, text in typed.entries if UPLOAD_ID.fullmatch(text)} if typed else set()
+    if typed is None:
+        # Anyone can cause this short page, so it must not fill the queue of the threads.
+        return HTMLResponse(markup(http_request, "error.html", error=error, typed=None), error.status)
+    uploads = {name for name, text in typed.entries if UPLOAD_ID.fullmatch(text)}
     return await render(http_request, "error.html", error.status, error=error, typed=typed, uploads=uploads)
 
 

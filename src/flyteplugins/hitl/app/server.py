@@ -12,9 +12,11 @@ import socket
 import sys
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
+from typing import Any
 
 import uvicorn
 from starlette.requests import Request as HttpRequest
@@ -34,14 +36,12 @@ from .application import HeadersMiddleware, create_app
 from .embedded import BACKLOG, listen
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
+from .state import max_connections
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
 _CONFIRMATION_SECONDS = 3.0  # How long a finished script waits for browsers to load the confirmation.
 _SHUTDOWN_SECONDS = 8  # For open requests. Kubernetes and Docker kill a process after 10 seconds or more.
-
-MAX_CONNECTIONS = 200
-"""These need at most about 100 MB together. A proxy in front of the app uses far fewer."""
 
 SILENT_SECONDS = 15.0
 """A client that sends and reads nothing is disconnected after one or two of these periods."""
@@ -52,18 +52,8 @@ _MAX_HEAD_PARTS = 500  # Headers, cookies and query parameters. Each takes 200 b
 _M_MMAP_THRESHOLD = -3  # From glibc's `malloc.h`.
 
 
-def max_connections() -> int:
-    """The number of connections to allow: at most a quarter of the files that this process may open."""
-    try:
-        import resource
-    except ImportError:  # Windows has no such limit.
-        return MAX_CONNECTIONS
-    files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return MAX_CONNECTIONS if files == resource.RLIM_INFINITY else max(8, min(MAX_CONNECTIONS, files // 4))
-
-
 class Connection(HttpToolsProtocol):
-    """Disconnects silent clients. With too many connections, the one that has been silent longest goes first.
+    """Disconnects silent clients. With too many connections, it starts with the owner who has the most.
 
     uvicorn itself only limits how long a connection is idle after a reply, and accepts headers of any size.
     """
@@ -81,6 +71,7 @@ class Connection(HttpToolsProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._check.cancel()
+        self._request_state()["has_hung_up"] = True
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
@@ -126,6 +117,14 @@ class Connection(HttpToolsProtocol):
         cycle: RequestResponseCycle | None = self.cycle
         return cycle is None or cycle.response_complete
 
+    def _request_state(self) -> dict[str, Any]:
+        """What routes see as `state` of the current request."""
+        return {} if self._has_replied() else self.cycle.scope["state"]
+
+    def owner(self) -> str | None:
+        """The owner of the current request, once a route has admitted it."""
+        return self._request_state().get("owner")
+
     def is_waiting(self) -> bool:
         """Whether the client has to act next: to send its request, or to read the reply."""
         if self.flow.write_paused or self._has_replied():
@@ -144,8 +143,9 @@ class Connection(HttpToolsProtocol):
         _warn_of_many_connections()
         # An aborted connection stays in the set until the event loop removes it.
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
-        silent = (each for each in others if each.is_waiting() and not each.transport.is_closing())
-        min(silent, default=self, key=lambda each: each.active_at).transport.abort()
+        silent = [each for each in others if each.is_waiting() and not each.transport.is_closing()]
+        counts = Counter(each.owner() for each in silent)
+        min(silent, default=self, key=lambda each: (-counts[each.owner()], each.active_at)).transport.abort()
 
 
 @cache
@@ -168,10 +168,10 @@ class _Server(uvicorn.Server):
             proxy_headers=False,
             http=Connection,
             ws="none",
-            # A request keeps running after its client hangs up, so the limit on connections isn't enough.
-            limit_concurrency=2 * MAX_CONNECTIONS,
+            # Requests that wait for the signing key have no owner yet, and keep running after their clients hang up.
+            limit_concurrency=2 * max_connections(),
             # asyncio accepts this many connections at once, before it can close any of them.
-            backlog=max_connections() // 4,
+            backlog=max_connections() // 16,
         )
         super().__init__(config)
         self._service = service
@@ -249,6 +249,8 @@ def serve(
     if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
         # Otherwise, glibc keeps large freed blocks for each thread, which doubles the app's memory.
         libc.mallopt(_M_MMAP_THRESHOLD, 1024 * 1024)
+    # After each system call, the event loop waits this long for a busy thread. The default is 5 ms.
+    sys.setswitchinterval(0.0005)
     if service is None:
         server = _Server(_app_without_store())
     else:

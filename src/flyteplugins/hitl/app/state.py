@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import re
 import secrets
-from contextlib import suppress
+from collections import Counter
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Annotated
 
 from fastapi import Depends, Query
 from pydantic import BeforeValidator, WithJsonSchema
-from starlette.requests import HTTPConnection
+from starlette.requests import ClientDisconnect, HTTPConnection
 
 from .._concurrency import Slots
 from .._events.links import Credentials, is_derived_key, proof_on_port
@@ -18,15 +20,47 @@ from .._events.service import Service
 from .._flyte.runs import EndedRuns
 from .._settings import Settings
 from .._storage.records import REQUEST_ID, Request
-from ..errors import AccessDenied, HitlError
+from ..errors import AccessDenied, HitlError, TooManyAnswers
 
 _MAX_NAME_CHARACTERS = 200
 
-MAX_WAITING = 32
-"""Requests of one kind for one question. Without a limit, they could take all connections."""
+_MAX_CONNECTIONS = 256
+"""These need at most about 130 MB together. A proxy in front of the app uses far fewer."""
+
+_MIN_REQUESTS = 6  # What each owner may have, however busy the app is. A browser opens this many connections.
 
 ANYONE = "anyone"
-"""The queue that all requests without valid credentials share."""
+"""The owner of all requests without valid credentials."""
+
+
+def max_connections() -> int:
+    """The number of connections to allow: at most a quarter of the files that this process may open."""
+    try:
+        import resource
+    except ImportError:  # Windows has no such limit.
+        return _MAX_CONNECTIONS
+    files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return _MAX_CONNECTIONS if files == resource.RLIM_INFINITY else max(16, min(_MAX_CONNECTIONS, files // 4))
+
+
+class Limits:
+    """Shares the app's connections, time and memory between its users.
+
+    Each HTTP request has an owner: the question or inbox that it has credentials for, or else `ANYONE`. A route calls
+    `admit` before it uses the store, and takes turns with other owners for everything that is costly.
+    """
+
+    def __init__(self) -> None:
+        self.requests: Counter[str] = Counter()  # Those that are running, by owner.
+        self.max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
+        self.reads = Slots(4)  # Each has a stored answer in memory.
+        self.answers = Slots(4)
+        self.large_bodies = Slots(1)  # Each takes up to a second and 100 MB.
+        self.pages = Slots(2)  # Each takes up to a second and 50 MB.
+        self.listings = Slots(2)
+        self.downloads = Slots(16)  # Until the store has sent the first bytes.
+        self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
+        self.parsed_file_forms = Slots(2)  # Each is split into as many temporary files as it contains.
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,10 +73,6 @@ class AppState:
         unconfirmed: The questions with an accepted answer whose sender hasn't loaded the page that confirms it. A
             script on a laptop ends as soon as it has its answer, and the app with it, so the app waits for these first.
         start_codes: The keys of inboxes that a browser may open once, by their code.
-        answers: Limits the answers that the app handles at a time. Questions take turns.
-        reads: Limits the requests that have a stored answer in memory. Questions take turns.
-        large_bodies: Limits requests that may take a second to validate.
-        pages: Limits the pages that the app renders at a time. Some take a second or need 50 MB. Questions take turns.
     """
 
     service: Service
@@ -51,10 +81,7 @@ class AppState:
     instance: str = field(default_factory=lambda: secrets.token_hex(8))
     ended_runs: EndedRuns | None = None
     unconfirmed: set[str] = field(default_factory=set)
-    answers: Slots = field(default_factory=lambda: Slots(4, MAX_WAITING))
-    reads: Slots = field(default_factory=lambda: Slots(4, MAX_WAITING))
-    large_bodies: Slots = field(default_factory=lambda: Slots(1))
-    pages: Slots = field(default_factory=lambda: Slots(2, MAX_WAITING))
+    limits: Limits = field(default_factory=Limits)
 
 
 def state_of(connection: HTTPConnection) -> AppState:
@@ -90,8 +117,46 @@ ResponsePath = Annotated[str | None, Query(description="Accepted instead of `tok
 SubmissionNumber = Annotated[Number, Query(description="The number of an answer that the workflow validates.")]
 
 
-async def queue_for(connection: HTTPConnection, request_id: str, credentials: Credentials) -> str:
-    """The question's own queue if the credentials are valid, or else `ANYONE`. Only needs the cached signing key."""
+def admit(connection: HTTPConnection, owner: str) -> None:
+    """Counts a request until it has a reply. Only the first call for a request has an effect.
+
+    An owner may use twice as many connections as are still free. So one gets many, but always leaves some for others.
+
+    Raises:
+        TooManyAnswers: The owner has too many requests.
+    """
+    if hasattr(connection.state, "owner"):
+        return
+    limits = state_of(connection).limits
+    if limits.requests[owner] >= max(_MIN_REQUESTS, 2 * (limits.max_requests - limits.requests.total())):
+        raise TooManyAnswers("The app is busy with too many requests like this one. Try again in a moment.")
+    connection.state.owner = owner
+    limits.requests[owner] += 1
+
+    def release() -> None:
+        del connection.state.owner
+        limits.requests -= Counter([owner])
+
+    connection.scope[EXIT_STACK].callback(release)
+
+
+@asynccontextmanager
+async def turn(connection: HTTPConnection, slots: Slots, queue: int = 0) -> AsyncIterator[None]:
+    """Runs a block when it's the turn of the request's owner. Blocks with different `queue` numbers may run at once."""
+    async with slots.acquire((connection.state.owner, queue)):
+        # An answer still counts if its sender closes the tab.
+        if connection.scope["method"] == "GET" and hasattr(connection.state, "has_hung_up"):
+            raise ClientDisconnect
+        yield
+
+
+async def take_turn(connection: HTTPConnection, slots: Slots) -> None:
+    """Waits for a turn, and keeps it until the request has a reply."""
+    await connection.scope[EXIT_STACK].enter_async_context(turn(connection, slots))
+
+
+async def owner_of(connection: HTTPConnection, request_id: str, credentials: Credentials) -> str:
+    """The question's ID if the credentials are valid, or else `ANYONE`. Only needs the cached signing key."""
     if REQUEST_ID.fullmatch(request_id):
         with suppress(HitlError):
             credentials.check(request_id, await state_of(connection).service.links())
@@ -99,26 +164,30 @@ async def queue_for(connection: HTTPConnection, request_id: str, credentials: Cr
     return ANYONE
 
 
-async def take_turn(connection: HTTPConnection, queue: str) -> None:
-    """Waits until the request may read a stored answer, which may be long."""
-    await connection.scope[EXIT_STACK].enter_async_context(state_of(connection).reads.acquire(queue))
+async def read_request(
+    connection: HTTPConnection, request_id: str, credentials: Credentials, *, takes_turn: bool = True
+) -> Request:
+    """Admits the caller, and reads a question that they have access to.
 
-
-async def request_in_turn(connection: HTTPConnection, request_id: str, credentials: Credentials) -> Request:
-    """Takes a turn, and then reads a question that the caller has access to."""
-    await take_turn(connection, await queue_for(connection, request_id, credentials))
-    return await state_of(connection).service.authorized_request(request_id, credentials)
+    Args:
+        takes_turn: `False` for uploads and downloads, which last as long as the client likes.
+    """
+    state, owner = state_of(connection), await owner_of(connection, request_id, credentials)
+    admit(connection, owner)
+    if takes_turn or owner == ANYONE:
+        await take_turn(connection, state.limits.reads)
+    return await state.service.authorized_request(request_id, credentials)
 
 
 async def _by_token(connection: HTTPConnection, request_id: str, token: Token = None) -> Request:
-    return await request_in_turn(connection, request_id, Credentials(token=token))
+    return await read_request(connection, request_id, Credentials(token=token))
 
 
 async def _by_token_or_path(
     connection: HTTPConnection, request_id: str, token: Token = None, response_path: ResponsePath = None
 ) -> Request:
     credentials = Credentials(token=token, response_path=response_path)
-    return await state_of(connection).service.authorized_request(request_id, credentials)
+    return await read_request(connection, request_id, credentials, takes_turn=False)
 
 
 RequestByToken = Annotated[Request, Depends(_by_token)]

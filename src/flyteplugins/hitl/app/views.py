@@ -33,10 +33,10 @@ from .bodies import Access, FormBody
 from .files import load_attachments
 from .inbox import current_inbox, inbox_query, to_next_question
 from .rendering import base_of, markup
-from .state import state_of
+from .state import state_of, turn
 
 _MAX_VALUES = 1_000  # The most values of an answer that a page shows.
-_MAX_CHARACTERS = 500_000  # The most values of an answer that a page shows.
+_MAX_CHARACTERS = 500_000
 _MAX_NAMED_UPLOADS = 200  # Each name is a read from the store. More files are shown without their names.
 _DELIVERIES_SECONDS = 1.0  # If the store is slower, a page doesn't show the notifications.
 
@@ -206,7 +206,7 @@ async def render_question(
     inbox = await current_inbox(connection, takes_turn=False) if access.inbox else None
     if inbox is not None and inbox.answered is not None:
         state_of(connection).unconfirmed.discard(inbox.answered[0].request_id)
-    async with state_of(connection).pages.acquire(request.request_id):
+    async with turn(connection, state_of(connection).limits.pages):
         question = await _load_question(connection, request, access)
 
         def html() -> str:
