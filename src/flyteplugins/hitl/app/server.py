@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import gc
 import logging
 import math
+import mmap
 import secrets
 import signal
 import socket
@@ -16,6 +18,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
+from pathlib import Path
 from typing import Any
 
 import uvicorn
@@ -49,6 +52,7 @@ SILENT_SECONDS = 15.0
 _MAX_HEAD_BYTES = 64 * 1024
 _MAX_HEAD_PARTS = 500  # Headers, cookies and query parameters. Each takes 200 bytes of memory, however short it is.
 
+_GARBAGE_BYTES = 32 * 1024 * 1024
 _M_MMAP_THRESHOLD = -3  # From glibc's `malloc.h`.
 
 
@@ -155,9 +159,7 @@ def _warn_of_many_connections() -> None:
 
 
 class _Server(uvicorn.Server):
-    """Serves an app, and logs at startup whether its store works, so that operators notice problems before users do."""
-
-    def __init__(self, app: ASGIApp, service: Service | None = None) -> None:
+    def __init__(self, app: ASGIApp) -> None:
         config = uvicorn.Config(
             app,
             log_config=None,
@@ -174,23 +176,57 @@ class _Server(uvicorn.Server):
             backlog=max_connections() // 16,
         )
         super().__init__(config)
-        self._service = service
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets)
         for listener in sockets or ():
             listener.listen(BACKLOG)
         self._loading = asyncio.create_task(in_thread(load_templates))
+
+
+class _StandaloneServer(_Server):
+    """The server of a process that only runs the app, and can be tuned for it."""
+
+    def __init__(self, app: ASGIApp, service: Service | None = None) -> None:
+        super().__init__(app)
+        self._service = service
+        self._least_memory = _memory_bytes()  # Since the last garbage collection.
+
+    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+        if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
+            # Otherwise, glibc keeps large freed blocks for each thread, which doubles the app's memory.
+            libc.mallopt(_M_MMAP_THRESHOLD, 1024 * 1024)
+        # After each system call, the event loop waits this long for a busy thread. The default is 5 ms.
+        sys.setswitchinterval(0.0005)
+        gc.freeze()  # Otherwise, each collection would go through all imported libraries.
+        await super().startup(sockets)
         if self._service is not None:
             self._check = asyncio.create_task(self._check_store(self._service))
 
+    async def on_tick(self, counter: int) -> bool:
+        # Jinja leaves the values of a page in reference cycles. Python collects those by their number, not their size.
+        if (memory := _memory_bytes()) > self._least_memory + _GARBAGE_BYTES:
+            gc.collect()
+            self._least_memory = _memory_bytes()
+        self._least_memory = min(self._least_memory, memory)
+        return await super().on_tick(counter)
+
     async def _check_store(self, service: Service) -> None:
+        """Logs whether the store works, so that operators notice problems before users do."""
         try:
             await service.links()
         except HitlError as error:
             logger.error("%s The app keeps running and tries again with each request.", error)
         else:
             logger.info("The app shows the questions in %s.", service.store.url)
+
+
+def _memory_bytes() -> int:
+    """The memory that this process uses, or 0 on other systems than Linux."""
+    try:
+        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
+    except OSError:
+        return 0
 
 
 class EmbeddedServer(_Server):
@@ -246,15 +282,10 @@ def serve(
         port: 0 takes any free port.
         on_listening: Called with the app's address once it accepts connections.
     """
-    if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
-        # Otherwise, glibc keeps large freed blocks for each thread, which doubles the app's memory.
-        libc.mallopt(_M_MMAP_THRESHOLD, 1024 * 1024)
-    # After each system call, the event loop waits this long for a busy thread. The default is 5 ms.
-    sys.setswitchinterval(0.0005)
     if service is None:
-        server = _Server(_app_without_store())
+        server = _StandaloneServer(_app_without_store())
     else:
-        server = _Server(create_app(service, settings=settings, ended_runs=EndedRuns(service)), service)
+        server = _StandaloneServer(create_app(service, settings=settings, ended_runs=EndedRuns(service)), service)
     listener = listen(port, host)
     actual_port = listener.getsockname()[1]
     if port not in (0, actual_port):
