@@ -176,6 +176,10 @@ class Form:
     def takes_secrets(self) -> bool:
         return any(part.get("format") == SECRET_FORMAT for part in subschemas(self._schema))
 
+    @property
+    def takes_datetimes(self) -> bool:
+        return any(part.get("format") == "date-time" for part in subschemas(self._schema))
+
     def choices(self) -> Sequence[Choice]:
         """The choices of a question that asks for yes or no, an approval or one option. Otherwise empty."""
         return self.field(self.blank()).choices if self.kind in ("bool", "approval", "choice") else ()

@@ -120,6 +120,7 @@ async def form_page(
             "pending_from": pending_from,
             "is_typed": typed is not None,
             "takes_files": form.takes_files,
+            "takes_datetimes": form.takes_datetimes,
             "uploads": uploads,
             "max_bytes": settings.max_body_bytes,
             "max_upload_bytes": settings.max_upload_bytes,
