@@ -17,7 +17,6 @@ from .._events.service import Service
 from .._settings import Settings
 
 LOOPBACK = "127.0.0.1"
-BACKLOG = 1024  # Connections that the kernel queues for the app. They need no file descriptors.
 
 _START_SECONDS = 60.0  # How long a browser has to start.
 _STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
@@ -107,7 +106,7 @@ def _bind(host: str, port: int) -> socket.socket:
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((host, port))
-        listener.listen(BACKLOG)
+        listener.listen(socket.SOMAXCONN)
     except OSError:
         listener.close()
         raise

@@ -36,7 +36,6 @@ from .._settings import Settings
 from ..errors import AppUnavailable, HitlError
 from .api import Health
 from .application import HeadersMiddleware, create_app
-from .embedded import BACKLOG, listen
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
 from .state import max_connections
@@ -180,7 +179,7 @@ class _Server(uvicorn.Server):
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets)
         for listener in sockets or ():
-            listener.listen(BACKLOG)
+            listener.listen(socket.SOMAXCONN)  # asyncio has also made `backlog` the length of the kernel's queue.
         self._loading = asyncio.create_task(in_thread(load_templates))
 
 
@@ -273,23 +272,18 @@ class EmbeddedServer(_Server):
 
 
 def serve(
-    service: Service | None, settings: Settings, *, host: str, port: int, on_listening: Callable[[str], None]
+    service: Service | None, settings: Settings, listener: socket.socket, on_listening: Callable[[], None]
 ) -> None:
     """Runs the app in this process until SIGTERM or SIGINT, then finishes open requests.
 
     Args:
         service: `None` runs an app that explains how to configure a store.
-        port: 0 takes any free port.
-        on_listening: Called with the app's address once it accepts connections.
+        on_listening: Called once the app accepts connections and handles signals.
     """
     if service is None:
         server = _StandaloneServer(_app_without_store())
     else:
         server = _StandaloneServer(create_app(service, settings=settings, ended_runs=EndedRuns(service)), service)
-    listener = listen(port, host)
-    actual_port = listener.getsockname()[1]
-    if port not in (0, actual_port):
-        logger.warning("Port %d is in use, so the app listens on port %d.", port, actual_port)
 
     def stop(*_: object) -> None:
         server.should_exit = True
@@ -297,7 +291,7 @@ def serve(
     # uvicorn would miss signals that come before it has started. After it has stopped, it re-raises the ones it got.
     before = {number: signal.signal(number, stop) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
-        on_listening(f"http://{f'[{host}]' if ':' in host else host}:{actual_port}")
+        on_listening()
         server.run(sockets=[listener])
     finally:
         for number, handler in before.items():

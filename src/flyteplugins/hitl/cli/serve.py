@@ -31,7 +31,7 @@ from .session import Terminal, common_options, examples, find_store
 @common_options
 def serve(host: str, port: int, no_default_store: bool, store: str | None, as_json: bool) -> None:
     """Run the web app that shows the forms."""
-    from ..app import server
+    from ..app import embedded, server
 
     terminal = Terminal(as_json=as_json, store=store)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s", force=True)
@@ -39,12 +39,17 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         settings = Settings.from_environment()
         url, source = find_store(store, settings)
         service = None if no_default_store and source == "default" else Service(open_store(url, settings))
+        listener = embedded.listen(port, host)
+        actual_port = listener.getsockname()[1]
+        if port not in (0, actual_port):
+            server.logger.warning("Port %d is in use, so the app listens on port %d.", port, actual_port)
 
-        def print_address(address: str) -> None:
+        def print_address() -> None:
+            address = f"http://{f'[{host}]' if ':' in host else host}:{actual_port}"
             content = {"endpoint": address, "store": None if service is None else service.store.url}
             run_sync(print_message(json.dumps(content) if as_json else address))
 
-        server.serve(service, settings, host=host, port=port, on_listening=print_address)
+        server.serve(service, settings, listener, on_listening=print_address)
     except HitlError as error:
         sys.exit(terminal.fail(error))
     except OSError as error:
