@@ -1,4 +1,4 @@
-"""Lists the open questions of a store or run, the next deadline first, and the closed ones, the latest first.
+"""How people find questions: lists of the open and closed ones, and records of the notifications about them.
 
 Each question has a marker: an empty object whose name contains the time, the run and the request's ID. Listing markers
 is fast, no matter how many questions there are. A process may die before it writes or deletes one. So readers check the
@@ -8,17 +8,18 @@ outcome of each question that they show, and a restarted task writes its markers
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
 from .._concurrency import gather_limited, with_timeout
-from .._storage.records import Request, Response
-from .._storage.store import Store
+from .._storage.records import Delivery, Message, Request, Response
+from .._storage.store import Store, new_nonce
 from ..errors import DamagedRecord, HitlError, RequestNotFound, StoreUnavailable
 from .links import ALL_RUNS, SIGNING_KEY_PATH
 from .process_lock import has_process_ended
@@ -241,3 +242,38 @@ def _closed_path(scope: str, request: Request, response: Response) -> str:
 
 def _timestamp(moment: datetime) -> str:
     return moment.astimezone(timezone.utc).strftime("%Y%m%dT%H%M%S.%fZ")
+
+
+# Notifications
+
+_MESSAGE_SCOPE = "message-"
+
+
+def delivery_path(request: Request, recipient: str, kind: str) -> str:
+    return f"deliveries/{request.request_id}/{recipient}.{kind}.json"
+
+
+async def read_delivery(store: Store, path: str) -> Delivery | None:
+    with suppress(DamagedRecord):  # A second message is better than none.
+        return await store.read(path, Delivery)
+    return None
+
+
+async def deliveries_of(store: Store, request: Request) -> list[Delivery]:
+    """The deliveries of a question, the oldest first."""
+    found = [await read_delivery(store, path) async for path in store.paths(f"deliveries/{request.request_id}")]
+    return sorted(filter(None, found), key=lambda delivery: delivery.attempted_at)
+
+
+async def create_message_scope(store: Store, requests: Iterable[Request]) -> str:
+    """Returns the scope of an inbox with only these questions. Their run may have others, for other people."""
+    request_ids = tuple(sorted(request.request_id for request in requests))
+    scope = _MESSAGE_SCOPE + hashlib.sha256("".join(request_ids).encode()).hexdigest()[:26]
+    await store.create(f"messages/{scope}.json", Message(nonce=new_nonce(), request_ids=request_ids))
+    return scope
+
+
+async def requests_in_message(store: Store, scope: str) -> frozenset[str]:
+    """The IDs of the questions in the inbox of a message. Empty for other inboxes."""
+    message = await store.read(f"messages/{scope}.json", Message) if scope.startswith(_MESSAGE_SCOPE) else None
+    return frozenset(() if message is None else message.request_ids)

@@ -28,7 +28,7 @@ import flyte
 
 from .._concurrency import Once, background, gather_limited, in_daemon_thread, with_timeout
 from .._content.markdown import render_markdown
-from .._events.deliveries import create_message_scope, delivery_path, read_delivery
+from .._events.inbox import create_message_scope, delivery_path, read_delivery
 from .._events.links import FormLink
 from .._events.service import Service
 from .._events.waiter import backoff

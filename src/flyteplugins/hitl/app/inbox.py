@@ -22,8 +22,7 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 
 from .._concurrency import in_thread
-from .._events.deliveries import requests_in_message
-from .._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_ids, open_requests
+from .._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_ids, open_requests, requests_in_message
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, is_derived_key
 from .._storage.records import Request, Response
 from .._text import truncate

@@ -19,7 +19,7 @@ from starlette.responses import HTMLResponse, RedirectResponse
 from .._concurrency import in_thread, with_timeout
 from .._content.markdown import render_markdown
 from .._events.answers import Check
-from .._events.deliveries import deliveries_of
+from .._events.inbox import deliveries_of
 from .._events.service import successor_of
 from .._events.uploads import changes_to_table
 from .._forms.field_type import FormattedValue, FormEntries, FormField

@@ -24,8 +24,7 @@ from rich.text import Text
 
 from .._concurrency import in_thread, run_sync
 from .._events.answers import Check, format_errors
-from .._events.deliveries import deliveries_of
-from .._events.inbox import OpenRequests, open_requests
+from .._events.inbox import OpenRequests, deliveries_of, open_requests
 from .._events.links import ALL_RUNS, FormLink, Links
 from .._events.service import Service, successor_of
 from .._flyte.endpoint import is_script_app
