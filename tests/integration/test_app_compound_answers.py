@@ -241,6 +241,6 @@ def test_closed_page_names_changes_by_their_labels(site: Site) -> None:
 
     page = site.client.get(link.form_url).text
 
-    assert "Order lines › Item 2 › Quantity &lt;kg&gt;: <del>1</del> → <ins>2</ins>" in page
-    assert "Tags › Item 1: <del>" in page
-    assert "Limits › example.org: <del>1</del>" in page
+    assert "Order lines, Item 2, Quantity &lt;kg&gt;: <del>1</del> → <ins>2</ins>" in page
+    assert "Tags, Item 1: <del>" in page
+    assert "Limits, example.org: <del>1</del>" in page

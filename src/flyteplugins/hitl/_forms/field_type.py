@@ -276,7 +276,7 @@ class FormattedValue:
     """Its name in the object or mapping that contains it."""
 
     def label_of(self, path: str) -> str:
-        """Turns a path such as `lines.1.qty` into “Lines › Item 2 › Quantity”. Parts without labels keep their keys."""
+        """Turns a path such as `lines.1.qty` into “Lines, Item 2, Quantity”. Parts without labels keep their keys."""
         labels, value = [], self
         for step in map(str, path_of(f"{ROOT}.{path}")):
             if value.is_list and (row := initial_row(step)) is not None:
@@ -285,7 +285,7 @@ class FormattedValue:
             else:
                 value = next((part for part in value.parts if part.key == step), FormattedValue())
                 labels.append(value.label or step)
-        return " › ".join(labels)
+        return ", ".join(labels)
 
     def lines(self, depth: int = 0) -> Iterator[str]:
         head = f"{self.label}: " if self.label else ""
