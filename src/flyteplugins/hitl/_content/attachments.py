@@ -3,24 +3,18 @@
 from __future__ import annotations
 
 import codecs
-import json
+import io
 import os
 import re
 import shutil
 import stat
-from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, BinaryIO
 
 from pydantic import JsonValue
 
 from .._text import type_of
-
-T = TypeVar("T")
-
-PREVIEW_BYTES = 256 * 1024
-"""The most that a page shows of one attachment. More would be slow to draw."""
 
 HEAD_BYTES = 4096
 """How much of the beginning is read to detect the media type."""
@@ -84,10 +78,11 @@ class Source:
         """The suffix of the name in lower case, such as `.csv`."""
         return Path(self.file_name).suffix.lower()
 
+    def open(self) -> BinaryIO:
+        return io.BytesIO(self.content) if isinstance(self.content, bytes) else self.content.open("rb")
+
     def head(self, count: int) -> bytes:
-        if isinstance(self.content, bytes):
-            return self.content[:count]
-        with self.content.open("rb") as file:
+        with self.open() as file:
             return file.read(count)
 
 
@@ -132,24 +127,9 @@ def _suffix_of(media_type: str) -> str:
     return _SUFFIXES.get(media_type, "." + media_type.rpartition("/")[2])
 
 
-def to_json(value: object) -> bytes:
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
-
-
-def rows_that_fit(rows: Iterable[T], max_bytes: int = PREVIEW_BYTES) -> list[T]:
-    """The first rows that fit on a page."""
-    kept: list[T] = []
-    for row in rows:
-        max_bytes -= len(to_json(row)) + 1
-        if max_bytes < 0:
-            break
-        kept.append(row)
-    return kept
-
-
-def is_a(value: object, package: str, name: str) -> bool:
+def is_a(value: object, package: str, *names: str) -> bool:
     """Whether an object is an instance of a package's class, without importing the package."""
-    return any(kind.__name__ == name and kind.__module__.partition(".")[0] == package for kind in type(value).__mro__)
+    return any(kind.__name__ in names and kind.__module__.partition(".")[0] == package for kind in type(value).__mro__)
 
 
 def media_type_of(head: bytes) -> str:
@@ -188,16 +168,16 @@ def _text_type(head: bytes) -> str:
 
 
 def is_source(value: object) -> bool:
-    return isinstance(value, (bytes, bytearray, memoryview, os.PathLike)) or is_flyte_file(value)
+    return isinstance(value, (bytes, bytearray, memoryview)) or is_file(value)
 
 
-def is_flyte_file(value: object) -> bool:
-    return is_a(value, "flyte", "File")
+def is_file(value: object) -> bool:
+    return isinstance(value, os.PathLike) or is_a(value, "flyte", "File")
 
 
 def source_of(value: Any, workspace: Workspace) -> Source:
     """Opens bytes, a path or a `flyte.io.File`, or raises `CannotShow`."""
-    if is_flyte_file(value):
+    if is_a(value, "flyte", "File"):
         return _open_path(_download(value, workspace), value.name or value.path.rstrip("/").rpartition("/")[2])
     if isinstance(value, (bytes, bytearray, memoryview)):
         content = bytes(value)

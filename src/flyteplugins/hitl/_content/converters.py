@@ -6,7 +6,6 @@ import csv
 import io
 import json
 import math
-import os
 import re
 import struct
 import threading
@@ -15,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, is_dataclass, replace
 from difflib import SequenceMatcher
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
@@ -26,7 +25,6 @@ from .attachments import (
     BINARY,
     CSV,
     PDF,
-    PREVIEW_BYTES,
     SVG,
     TEXT,
     CannotShow,
@@ -34,28 +32,32 @@ from .attachments import (
     Source,
     Workspace,
     is_a,
-    is_flyte_file,
+    is_file,
     is_source,
-    rows_that_fit,
     source_of,
-    to_json,
 )
 
-MAX_JSON_BYTES = 8 * 1024 * 1024
-MAX_NODES = 2_000
-MAX_DEPTH = 24
-_MAX_STRING = 2_000
+T = TypeVar("T")
 
-MAX_DIFF_LINES = 5_000
-"""Lines per side. The time to compare them grows with their product."""
+PREVIEW_BYTES = 256 * 1024
+"""The most that a page shows of one attachment. More would be slow to draw."""
 
-MAX_DIFF_BYTES = 2 * 1024 * 1024
-MAX_DIFF_ROWS = 1_000
-_CONTEXT_LINES = 3
-_MAX_MARKED = 500
-"""Changed words are only marked in lines up to this length."""
-_MAX_LINE = 2_000
-_WORDS = re.compile(r"\w+|\s+|[^\w\s]")
+
+def _to_json(value: object) -> bytes:
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
+
+
+def _rows_that_fit(rows: Iterable[T], max_bytes: int = PREVIEW_BYTES) -> list[T]:
+    kept: list[T] = []
+    for row in rows:
+        max_bytes -= len(_to_json(row)) + 1
+        if max_bytes < 0:
+            break
+        kept.append(row)
+    return kept
+
+
+# Files and text
 
 _FILE_KINDS = {
     Audio: ("audio", "a recording that browsers play. Pass an MP3, Ogg, WAV, FLAC, AAC or M4A file"),
@@ -116,8 +118,12 @@ def _whole_lines(head: bytes) -> bytes:
     return head[:end] if end else head.decode(errors="ignore").encode()
 
 
-def is_tree(value: object) -> bool:
-    return isinstance(value, (dict, list, tuple, BaseModel)) or (is_dataclass(value) and not isinstance(value, type))
+# JSON
+
+MAX_JSON_BYTES = 8 * 1024 * 1024
+MAX_NODES = 2_000
+MAX_DEPTH = 24
+_MAX_STRING = 2_000
 
 
 def tree(shown: Json, workspace: Workspace) -> Draft:
@@ -127,13 +133,13 @@ def tree(shown: Json, workspace: Workspace) -> Draft:
     return Draft(
         kind="json",
         files=(workspace.name_file(replace(source, media_type="application/json"), shown.name),),
-        preview=to_json(nodes),
+        preview=_to_json(nodes),
         details={"is_cut": preview.is_cut},
     )
 
 
 def _json_source(value: Any, workspace: Workspace) -> tuple[JsonValue, Source]:
-    if not (isinstance(value, os.PathLike) or is_flyte_file(value)):
+    if not is_file(value):
         content = _as_json(value)
         return content, _json_text(content)
     source = source_of(value, workspace)
@@ -202,14 +208,25 @@ class _TreePreview:
         return {"type": kind, "count": len(items), "items": shown}
 
 
+# Diffs
+
+MAX_DIFF_LINES = 5_000
+"""Lines per side. The time to compare them grows with their product."""
+
+MAX_DIFF_BYTES = 2 * 1024 * 1024
+MAX_DIFF_ROWS = 1_000
+_CONTEXT_LINES = 3
+_MAX_MARKED = 500
+"""Changed words are only marked in lines up to this length."""
+_MAX_LINE = 2_000
+_WORDS = re.compile(r"\w+|\s+|[^\w\s]")
+
 Segment = list[Any]
 """A part of a line: its text, and whether it changed."""
 
 
 def diff(shown: Diff, workspace: Workspace) -> Draft:
-    is_text = all(
-        isinstance(value, (str, os.PathLike)) or is_flyte_file(value) for value in (shown.before, shown.after)
-    )
+    is_text = all(isinstance(value, str) or is_file(value) for value in (shown.before, shown.after))
     files = []
     for side, value in (("before", shown.before), ("after", shown.after)):
         try:
@@ -223,11 +240,11 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
     old, new = (side.decode(errors="replace").splitlines() for side in (before, after))
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
-    shown_rows = rows_that_fit(rows[:MAX_DIFF_ROWS])
+    shown_rows = _rows_that_fit(rows[:MAX_DIFF_ROWS])
     return Draft(
         kind="diff",
         files=tuple(files),
-        preview=to_json(shown_rows),
+        preview=_to_json(shown_rows),
         details={
             "removed": sum(row["kind"] in ("removed", "changed") for row in rows),
             "added": sum(row["kind"] in ("added", "changed") for row in rows),
@@ -292,46 +309,30 @@ def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]]:
     return left, right
 
 
+# Tables
+
 MAX_ROWS = 2_000
 MAX_COLUMNS = 100
 MAX_CELL_CHARACTERS = 500
 
-MAX_PIXELS = 64_000_000
-"""An image of this size takes a quarter of a gigabyte in the browser, however small its file is."""
-
-MAX_IMAGE_BYTES = 32 * 1024 * 1024
-MAX_SVG_BYTES = 2 * 1024 * 1024
-"""Less, because browsers redraw every element."""
-
-_PNG_COLOR_TYPES = {1: 0, 3: 2, 4: 6}
-"""By the number of channels."""
-
-_DOTS_PER_INCH = 144
-_drawing = threading.Lock()
-"""Neither matplotlib nor plotly can draw two figures at once."""
-
 Cell = str | None
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True)
 class Rows:
     """A table from any library.
 
     Attributes:
-        columns: The name of each column, and whether it is sorted and aligned as numbers.
+        are_numbers: Whether each column is sorted and aligned as numbers.
         first: The first rows as text. Missing values are `None`.
         source: The CSV file with all rows.
     """
 
-    columns: Sequence[tuple[str, bool]]
+    columns: Sequence[str]
+    are_numbers: Sequence[bool]
     first: Iterable[Sequence[Cell]]
     count: int
     source: Source
-
-
-def is_frame(value: object) -> bool:
-    names = (("pandas", "DataFrame"), ("pandas", "Series"), ("polars", "DataFrame"), ("polars", "LazyFrame"))
-    return any(is_a(value, package, name) for package, name in names)
 
 
 def table(shown: Table, workspace: Workspace) -> Draft:
@@ -339,12 +340,13 @@ def table(shown: Table, workspace: Workspace) -> Draft:
         raise CannotShow(f"`rows={short_repr(shown.rows)}` is not a number of rows. Pass one from 1 to {MAX_ROWS:,}.")
     try:
         rows = _read_rows(shown.frame, shown.rows, workspace)
-        columns = [(truncate(name, MAX_CELL_CHARACTERS), is_number) for name, is_number in rows.columns[:MAX_COLUMNS]]
+        names = [truncate(name, MAX_CELL_CHARACTERS) for name in rows.columns[:MAX_COLUMNS]]
+        columns = list(zip(names, rows.are_numbers, strict=False))
         cells = (
             [None if cell is None else truncate(cell, MAX_CELL_CHARACTERS) for cell in row[:MAX_COLUMNS]]
             for row in rows.first
         )
-        first = rows_that_fit(cells, PREVIEW_BYTES - len(to_json(columns)))
+        first = _rows_that_fit(cells, PREVIEW_BYTES - len(_to_json(columns)))
     except CannotShow:
         raise
     except Exception as error:  # The libraries raise their own errors, and so may objects in the cells.
@@ -355,7 +357,7 @@ def table(shown: Table, workspace: Workspace) -> Draft:
     return Draft(
         kind="table",
         files=(workspace.name_file(rows.source, shown.name),),
-        preview=to_json({"columns": columns, "rows": first}),
+        preview=_to_json({"columns": columns, "rows": first}),
         details={"rows": rows.count, "columns": len(rows.columns), "is_cut": is_cut},
     )
 
@@ -370,7 +372,7 @@ def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
         raise CannotShow("it is a lazy frame, which has no rows yet. Call `collect()` on it first.")
     if is_a(frame, "polars", "DataFrame"):
         return _polars_rows(frame, limit, file)
-    if isinstance(frame, os.PathLike) or is_flyte_file(frame):
+    if is_file(frame):
         return _csv_rows(source_of(frame, workspace), limit)
     raise CannotShow(
         f"it is {type_of(frame)}, not a table. Pass a data frame from pandas or polars, or the path of a CSV file."
@@ -389,12 +391,8 @@ def _pandas_rows(frame: Any, limit: int, file: Path) -> Rows:
         " / ".join(filter(None, map(str, name))) if isinstance(name, tuple) else str(name) for name in head.columns
     ]
     are_numbers = [getattr(dtype, "kind", "O") in "iuf" for dtype in head.dtypes]
-    return Rows(
-        columns=list(zip(names, are_numbers, strict=True)),
-        first=_as_text(head.itertuples(index=False, name=None), head.dtypes),
-        count=len(frame),
-        source=Source(content=file, media_type=CSV),
-    )
+    first = _as_text(head.itertuples(index=False, name=None), head.dtypes)
+    return Rows(names, are_numbers, first, len(frame), Source(content=file, media_type=CSV))
 
 
 def _polars_rows(frame: Any, limit: int, file: Path) -> Rows:
@@ -406,21 +404,17 @@ def _polars_rows(frame: Any, limit: int, file: Path) -> Rows:
             writer.writerows(frame.iter_rows())
     else:
         frame.write_csv(file)
-    return Rows(
-        columns=[(name, bool(dtype.is_numeric())) for name, dtype in zip(frame.columns, frame.dtypes, strict=True)],
-        first=_as_text(frame.head(limit).iter_rows(), frame.dtypes),
-        count=int(frame.height),
-        source=Source(content=file, media_type=CSV),
-    )
+    are_numbers = [bool(dtype.is_numeric()) for dtype in frame.dtypes]
+    first = _as_text(frame.head(limit).iter_rows(), frame.dtypes)
+    return Rows(frame.columns, are_numbers, first, len(frame), Source(content=file, media_type=CSV))
 
 
 def _csv_rows(source: Source, limit: int) -> Rows:
     """A CSV file, stored as it is."""
-    assert isinstance(source.content, Path)  # noqa: S101
     first: list[tuple[Cell, ...]] = []
     count = 0
     try:
-        with source.content.open(encoding="utf-8-sig", newline="") as file:
+        with io.TextIOWrapper(source.open(), encoding="utf-8-sig", newline="") as file:
             reader = csv.reader(file, delimiter="\t" if source.suffix == ".tsv" else ",")
             names = next(reader, [])
             for count, row in enumerate(reader, 1):
@@ -431,8 +425,7 @@ def _csv_rows(source: Source, limit: int) -> Rows:
     except (OSError, UnicodeDecodeError, csv.Error) as error:
         raise CannotShow(f"it is not a CSV file in UTF-8: {error}. Show it with `hitl.show.File`.") from None
     are_numbers = [_are_numbers(cells) for cells in zip(*first, strict=True)] or [False] * len(names)
-    columns = list(zip(names, are_numbers, strict=True))
-    return Rows(columns=columns, first=first, count=count, source=replace(source, media_type=CSV))
+    return Rows(names, are_numbers, first, count, replace(source, media_type=CSV))
 
 
 def _are_numbers(cells: tuple[Cell, ...]) -> bool:
@@ -458,6 +451,23 @@ def _cell(value: Any, format_: str) -> Cell:
     return str(value)
 
 
+# Images and figures
+
+MAX_PIXELS = 64_000_000
+"""An image of this size takes a quarter of a gigabyte in the browser, however small its file is."""
+
+MAX_IMAGE_BYTES = 32 * 1024 * 1024
+MAX_SVG_BYTES = 2 * 1024 * 1024
+"""Less, because browsers redraw every element."""
+
+_PNG_COLOR_TYPES = {1: 0, 3: 2, 4: 6}
+"""By the number of channels."""
+
+_DOTS_PER_INCH = 144
+_drawing = threading.Lock()
+"""Neither matplotlib nor plotly can draw two figures at once."""
+
+
 def picture(image: Image, workspace: Workspace) -> Draft:
     source = _image_source(image.content, workspace)
     if not source.media_type.startswith("image/"):
@@ -465,16 +475,17 @@ def picture(image: Image, workspace: Workspace) -> Draft:
             "it is not an image that browsers show. Pass a PNG, JPEG, GIF, WebP, AVIF, BMP or SVG, a Pillow image or "
             "an array, or show it with `hitl.show.File`."
         )
-    size = None if source.media_type == SVG else _pixels(source)
-    return Draft(
-        kind="image",
-        files=(workspace.name_file(source, image.name),),
-        details={
-            "alt": image.alt,
-            **({} if size is None else {"width": size[0], "height": size[1]}),
-            **_size_warning(source, size),
-        },
-    )
+    details: dict[str, JsonValue] = {"alt": image.alt}
+    width, height, limit = 0, 0, MAX_SVG_BYTES
+    if source.media_type != SVG:
+        (width, height), limit = _pixels(source), MAX_IMAGE_BYTES
+        details.update(width=width, height=height)
+    # A page offers a withheld image only as a download.
+    if width * height > MAX_PIXELS:
+        details["withheld"] = f"It has {width:,} × {height:,} pixels, too many to show in a browser."
+    elif source.size > limit:
+        details["withheld"] = f"Its file is larger than {limit // 1024**2} MB, too large to show on a page."
+    return Draft(kind="image", files=(workspace.name_file(source, image.name),), details=details)
 
 
 def _image_source(content: Any, workspace: Workspace) -> Source:
@@ -495,7 +506,7 @@ def _pixels(source: Source) -> tuple[int, int]:
     import imagesize
 
     try:
-        with io.BytesIO(source.content) if isinstance(source.content, bytes) else source.content.open("rb") as file:
+        with source.open() as file:
             width, height = imagesize.get(file)
     except Exception:  # Damaged files make the library raise anything.
         width, height = -1, -1
@@ -505,16 +516,6 @@ def _pixels(source: Source) -> tuple[int, int]:
             "file, or show it with `hitl.show.File`."
         )
     return int(width), int(height)
-
-
-def _size_warning(source: Source, size: tuple[int, int] | None) -> dict[str, str]:
-    """The reason why a page only offers the image as a download, if there is one."""
-    if size is not None and size[0] * size[1] > MAX_PIXELS:
-        return {"withheld": f"It has {size[0]:,} × {size[1]:,} pixels, too many to show in a browser."}
-    limit = MAX_SVG_BYTES if source.media_type == SVG else MAX_IMAGE_BYTES
-    if source.size > limit:
-        return {"withheld": f"Its file is larger than {limit // 1024**2} MB, too large to show on a page."}
-    return {}
 
 
 def _pillow_png(image: Any) -> bytes:
@@ -568,10 +569,6 @@ def _png_chunk(kind: bytes, content: bytes) -> bytes:
     return struct.pack(">I", len(content)) + kind + content + struct.pack(">I", zlib.crc32(kind + content))
 
 
-def is_figure(value: object) -> bool:
-    return is_a(value, "matplotlib", "Figure") or is_a(value, "plotly", "BaseFigure")
-
-
 def figure(shown: Figure, workspace: Workspace) -> Draft:
     with _drawing:
         if is_a(shown.figure, "plotly", "BaseFigure"):
@@ -604,6 +601,8 @@ def _plotly_png(shown: Any) -> bytes:
     return content
 
 
+# Choosing a converter
+
 CONVERTERS: dict[type[Any], Callable[[Any, Workspace], Draft]] = {
     Image: picture,
     Figure: figure,
@@ -630,15 +629,15 @@ def to_show_object(value: Any, workspace: Workspace) -> Any:
         return value
     if isinstance(value, str):
         return Markdown(value)
-    if is_frame(value):
+    if is_a(value, "pandas", "DataFrame", "Series") or is_a(value, "polars", "DataFrame", "LazyFrame"):
         return Table(value)
-    if is_figure(value):
+    if is_a(value, "matplotlib", "Figure") or is_a(value, "plotly", "BaseFigure"):
         return Figure(value)
     if is_a(value, "PIL", "Image") or is_a(value, "numpy", "ndarray"):
         return Image(value)
     if is_source(value):
         return _class_for_source(value, workspace)(value)
-    if is_tree(value):
+    if isinstance(value, (dict, list, tuple, BaseModel)) or (is_dataclass(value) and not isinstance(value, type)):
         return Json(value)
     raise CannotShow(
         f"{type_of(value)} can't be shown. Pass a data frame from pandas or polars, an image (a path, bytes, Pillow "
@@ -650,12 +649,9 @@ def to_show_object(value: Any, workspace: Workspace) -> Any:
 def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
     """Chooses by content. The suffix of the name only matters for text."""
     source = source_of(value, workspace)
-    by_family: dict[str, type[Any]] = {"image": Image, "audio": Audio, "video": Video}
-    family = source.media_type.partition("/")[0]
-    if family in by_family:
-        return by_family[family]
-    if source.media_type == PDF:
-        return Pdf
+    for prefix, kind in (("image/", Image), ("audio/", Audio), ("video/", Video), (PDF, Pdf)):
+        if source.media_type.startswith(prefix):
+            return kind
     if source.media_type != TEXT or not source.size or not source.file_name:
         return File
     if source.suffix in (".csv", ".tsv"):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, MutableMapping
-from functools import cache
+from collections.abc import MutableMapping
+from functools import cache, partial
 from html import escape
 from typing import TYPE_CHECKING, Any
 
@@ -51,7 +51,7 @@ def render_markdown(text: str, images: Images = ()) -> str:
         rendered,
         tags=_TAGS,
         attributes=_ATTRIBUTES,
-        attribute_filter=_attribute_filter({url for _, url in images}),
+        attribute_filter=partial(_filter_attribute, {url for _, url in images}),
         # Wide tables scroll, so they must be reachable with the keyboard.
         set_tag_attribute_values={"table": {"tabindex": "0"}, "img": {"loading": "lazy"}},
         url_schemes={"http", "https", "mailto"},
@@ -59,15 +59,12 @@ def render_markdown(text: str, images: Images = ()) -> str:
     )
 
 
-def _attribute_filter(image_urls: set[str]) -> Callable[[str, str, str], str | None]:
-    def allowed(tag: str, attribute: str, value: str) -> str | None:
-        if tag == "img" and attribute == "src":
-            return value if value in image_urls else None
-        # A relative link would lead into the app, or from a report into Flyte's console.
-        is_relative = not value.strip().lower().startswith(_SCHEMES)
-        return None if attribute == "href" and is_relative else value
-
-    return allowed
+def _filter_attribute(image_urls: set[str], tag: str, attribute: str, value: str) -> str | None:
+    if tag == "img" and attribute == "src":
+        return value if value in image_urls else None
+    # A relative link would lead into the app, or from a report into Flyte's console.
+    is_relative = not value.strip().lower().startswith(_SCHEMES)
+    return None if attribute == "href" and is_relative else value
 
 
 @cache
