@@ -180,9 +180,6 @@ class _Reply:
     """What the test does with a question.
 
     Attributes:
-        action: Whether it answers, and what it does otherwise.
-        value: The answer.
-        responder: The name of the person who answers.
         comment: The comment on the answer, or the reason for canceling.
         is_rejected: Whether the answer must be rejected.
     """
@@ -332,9 +329,6 @@ class Asked:
 
     def __repr__(self) -> str:
         return f"Asked({self.names!r})"
-
-    def _add(self, question: AskedQuestion) -> None:
-        self._questions.append(question)
 
 
 class AnswersFailure(AssertionError):

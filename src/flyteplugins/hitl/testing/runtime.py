@@ -180,7 +180,29 @@ class _Conversation:
     """The latest answer, while the workflow still has to validate it."""
     answers_left: int = _MAX_ANSWERS
 
-    def describe_reply(self) -> str:
+    async def next_reply(self) -> _Reply:
+        answer = self.answers.next(self.question.name)
+        if callable(answer):
+            # Plain functions run in a thread: one that calls Flyte would block Flyte's own event loop forever.
+            is_async = inspect.iscoroutinefunction(answer)
+            value = answer(self.question) if is_async else await in_daemon_thread(answer, self.question)
+            answer = await value if inspect.isawaitable(value) else value
+        return _Reply.of(answer)
+
+    def record_rejection(self, errors: Sequence[FieldError]) -> None:
+        self.question.errors.extend(errors)
+        if not self.reply.is_rejected:
+            reasons = "".join(f"\n    {error.field}: {error.reason}" for error in errors)
+            raise WrongAnswer(
+                f"{self._describe_reply()} was rejected:{reasons}\n"
+                "If your test expects this, use `in_turn(rejected(bad), good)`."
+            )
+
+    def check_acceptance(self) -> None:
+        if self.reply.is_rejected:
+            raise WrongAnswer(f"{self._describe_reply()} was accepted, but the test expects a rejection.")
+
+    def _describe_reply(self) -> str:
         value = "<hidden>" if self.question.has_secrets else short_repr(self.reply.value)
         return f"The answer {value} to “{self.question.name}”"
 
@@ -226,7 +248,7 @@ class AnsweringRuntime(Runtime):
             earlier.question.times_asked += 1
             return
         question = await self._question(link.request, answer)
-        self.asked._add(question)  # noqa: SLF001
+        self.asked._questions.append(question)  # noqa: SLF001
         with self._recording_failure():
             answers = self._given.find(question.name)
             if answers is None:
@@ -285,7 +307,7 @@ class AnsweringRuntime(Runtime):
         request = conversation.link.request
         while conversation.answers_left:
             conversation.answers_left -= 1
-            conversation.reply = reply = await self._next_reply(conversation)
+            conversation.reply = reply = await conversation.next_reply()
             if reply.action == "cancel":
                 await self.show(conversation.link, await self.service.cancel(request, reply.comment))
             if reply.action != "answer":
@@ -293,21 +315,11 @@ class AnsweringRuntime(Runtime):
             errors = await self._send(conversation)
             if not errors:
                 return
-            self._record_rejection(conversation, errors)
+            conversation.record_rejection(errors)
         raise WrongAnswer(
             f"The test gave {_MAX_ANSWERS} answers to “{request.question.name}” that must be rejected, and none to "
             "accept. For example, use `in_turn(rejected(bad), good)`."
         )
-
-    async def _next_reply(self, conversation: _Conversation) -> _Reply:
-        question = conversation.question
-        answer = conversation.answers.next(question.name)
-        if callable(answer):
-            # Plain functions run in a thread: one that calls Flyte would block Flyte's own event loop forever.
-            is_async = inspect.iscoroutinefunction(answer)
-            value = answer(question) if is_async else await in_daemon_thread(answer, question)
-            answer = await value if inspect.isawaitable(value) else value
-        return _Reply.of(answer)
 
     async def _send(self, conversation: _Conversation) -> tuple[FieldError, ...]:
         """Sends the latest reply as an answer. Returns the errors if it was rejected."""
@@ -324,7 +336,7 @@ class AnsweringRuntime(Runtime):
             conversation.pending = result
         else:
             await self.show(link, result)
-            self._check_acceptance(conversation)
+            conversation.check_acceptance()
         return ()
 
     async def _record_verdict(self, conversation: _Conversation, pending: Check, errors: Sequence[FieldError]) -> None:
@@ -332,9 +344,9 @@ class AnsweringRuntime(Runtime):
         verdict = await self.service.pending_answers(conversation.link.request).record_verdict(pending.number, errors)
         conversation.pending = None
         if verdict.accepted:
-            self._check_acceptance(conversation)
+            conversation.check_acceptance()
         else:
-            self._record_rejection(conversation, errors)
+            conversation.record_rejection(errors)
             await self._answer(conversation)
 
     def _time_out(self, question: AskedQuestion) -> None:
@@ -344,19 +356,6 @@ class AnsweringRuntime(Runtime):
                 "answer, or set `timeout_seconds=`."
             )
         self.asked.clock.advance_to(question.deadline)
-
-    def _record_rejection(self, conversation: _Conversation, errors: Sequence[FieldError]) -> None:
-        conversation.question.errors.extend(errors)
-        if not conversation.reply.is_rejected:
-            reasons = "".join(f"\n    {error.field}: {error.reason}" for error in errors)
-            raise WrongAnswer(
-                f"{conversation.describe_reply()} was rejected:{reasons}\n"
-                "If your test expects this, use `in_turn(rejected(bad), good)`."
-            )
-
-    def _check_acceptance(self, conversation: _Conversation) -> None:
-        if conversation.reply.is_rejected:
-            raise WrongAnswer(f"{conversation.describe_reply()} was accepted, but the test expects a rejection.")
 
 
 async def _submitted_value(spec: AnswerSpec[Any], value: Any, request: Request, uploads: Uploads) -> Any:
@@ -373,8 +372,7 @@ async def _submitted_value(spec: AnswerSpec[Any], value: Any, request: Request, 
 async def _to_json(value: Any, upload: Callable[[Path | bytes], Awaitable[str]] | None) -> Any:
     if isinstance(value, (SecretStr, SecretBytes)):
         return _plain_json(value.get_secret_value())
-    file = None if upload is None else _file_in(value)
-    if upload is not None and file is not None:
+    if upload is not None and (file := _file_in(value)) is not None:
         return {"upload": await upload(file)}
     if isinstance(value, Mapping):
         return {_plain_json(key): await _to_json(each, upload) for key, each in value.items()}
