@@ -15,6 +15,7 @@ from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.validation import InvalidValue
 from flyteplugins.hitl._types import Upload
 from flyteplugins.hitl.errors import InvalidParameter
+from tests.unit.answer_types import AnswerForm
 from tests.unit.questions import question
 
 ID, OTHER_ID = "a" * 26, "b" * 26
@@ -158,3 +159,12 @@ def test_the_last_file_counts_if_only_one_is_allowed() -> None:
 def test_files_have_no_initial_value(data_type: Any, content: dict[str, Any]) -> None:
     with pytest.raises(InvalidParameter, match="file"):
         question(data_type, **content)
+
+
+def test_optional_list_of_files_can_be_added_and_removed() -> None:
+    form = AnswerForm(list[File] | None).form
+
+    added = form.apply_action(form.blank(), "add:value")
+
+    assert form.parse_form(added) == []
+    assert form.parse_form(form.apply_action(form.fill([]), "remove:value:0")) is None

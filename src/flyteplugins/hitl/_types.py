@@ -3,24 +3,33 @@
 from __future__ import annotations
 
 import re
-import sys
-import types
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
-from typing import TYPE_CHECKING, Annotated, Any, Final, Generic, Literal, TypeVar, Union, get_args, get_origin
+from typing import Any, Final, Generic, Literal, TypeVar
 
-import typing_extensions
-from pydantic import GetCoreSchemaHandler, JsonValue
+from pydantic import GetCoreSchemaHandler, GetJsonSchemaHandler, JsonValue
 from pydantic_core import CoreSchema, core_schema
-from typing_extensions import is_typeddict
 
-from .errors import InvalidParameter, UnsupportedType
+from .errors import InvalidParameter
 
-if TYPE_CHECKING:
-    from pydantic import GetJsonSchemaHandler
-    from pydantic.json_schema import JsonSchemaValue
+# Our own keywords in JSON Schemas
+
+LABELS = "x-labels"
+"""The labels of the choices, in the order of `enum`, or for true and false."""
+
+KEYS = "x-keys"
+"""The schema of an object's keys after parsing. `propertyNames` only describes them as text."""
+
+KIND = "x-answer-type"
+"""The field type, if the rest of the schema doesn't say it."""
+
+REASON_TO = "x-reason-required-to"
+"""Which decisions of an approval need a reason."""
+
+MAX_BYTES, MEDIA_TYPES = "x-max-bytes", "x-media-types"
+"""The limits of an upload."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -59,21 +68,6 @@ class FrameChange:
     before: Any = None
     after: Any = None
 
-
-LABELS = "x-labels"
-"""The labels of the choices, in the order of `enum`, or for true and false."""
-
-KEYS = "x-keys"
-"""The schema of an object's keys after parsing. `propertyNames` only describes them as text."""
-
-KIND = "x-answer-type"
-"""The field type, if the rest of the schema doesn't say it."""
-
-REASON_TO = "x-reason-required-to"
-"""Which decisions of an approval need a reason."""
-
-MAX_BYTES, MEDIA_TYPES = "x-max-bytes", "x-media-types"
-"""The limits of an upload."""
 
 SEALED = "sealed:"
 """The prefix of an encrypted secret in a record."""
@@ -119,9 +113,6 @@ class ReasonRequired:
     """
 
     to: ReasonTo = "reject"
-
-    def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
-        return handler(source)
 
     def __get_pydantic_json_schema__(self, schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         base = dict(handler.resolve_ref_schema(handler(schema)))
@@ -205,6 +196,9 @@ class Outcome(Generic[T]):
 
 S = TypeVar("S")
 
+CUSTOM_TYPE = "flyteplugins.hitl"
+"""The key of a `CustomType` in the metadata of its core schema."""
+
 
 @dataclass(frozen=True, kw_only=True)
 class CustomType(Generic[T, S]):
@@ -221,19 +215,11 @@ class CustomType(Generic[T, S]):
             json_schema=core_schema.no_info_after_validator_function(self.from_answer, shown),
             python_schema=core_schema.is_instance_schema(self.python_type),
             serialization=core_schema.plain_serializer_function_ser_schema(self.to_answer, return_schema=shown),
-            metadata={_MARK: self},
+            metadata={CUSTOM_TYPE: self},
         )
 
 
-_MARK = "flyteplugins.hitl"
-
-
-def custom_type_of(schema: Mapping[str, Any]) -> CustomType[Any, Any] | None:
-    """Returns the registered type of a core schema, if it has one."""
-    return (schema.get("metadata") or {}).get(_MARK)
-
-
-_registered: dict[type, CustomType[Any, Any]] = {}
+custom_types: dict[type, CustomType[Any, Any]] = {}
 
 
 def register(
@@ -264,65 +250,9 @@ def register(
         raise InvalidParameter(f"`register` takes a class, not {python_type!r}.")
     if not all(map(callable, given)):
         raise InvalidParameter("`to_answer` and `from_answer` must be functions with one parameter.")
-    _registered[python_type] = CustomType(
+    custom_types[python_type] = CustomType(
         python_type=python_type, shown_as=shown_as, to_answer=to_answer, from_answer=from_answer
     )
-
-
-def to_pydantic_type(annotation: Any, within: frozenset[Any] = frozenset()) -> Any:
-    """Converts a type to one that pydantic understands: replaces registered types and, on old Pythons, `TypedDict`s.
-
-    Args:
-        annotation: The type.
-        within: The `TypedDict`s that contain it.
-
-    Raises:
-        UnsupportedType: A `TypedDict` contains itself, before Python 3.12.
-    """
-    if isinstance(annotation, type) and annotation in _registered:
-        return Annotated[annotation, _registered[annotation]]
-    if is_typeddict(annotation):
-        return _as_known_typed_dict(annotation, within)
-    origin, arguments = get_origin(annotation), get_args(annotation)
-    if not arguments or origin is Literal:
-        return annotation
-    parts = arguments[:1] if origin is Annotated else arguments
-    shown = (*(to_pydantic_type(part, within) for part in parts), *arguments[len(parts) :])
-    if all(one is other for one, other in zip(shown, arguments, strict=True)):
-        return annotation
-    if origin is Annotated:
-        return Annotated[shown]
-    return Union[shown] if origin in (Union, types.UnionType) else origin[shown]  # noqa: UP007
-
-
-def _as_known_typed_dict(typed_dict: Any, within: frozenset[Any]) -> Any:
-    """Before Python 3.12, pydantic only supports the `TypedDict` of typing_extensions."""
-    if sys.version_info >= (3, 12) or typed_dict.__module__ == _MADE_HERE:
-        return typed_dict
-    if typed_dict in within:
-        raise UnsupportedType(
-            f"`{typed_dict.__name__}` contains itself, which needs Python 3.12 for a `TypedDict`. Use a dataclass or a "
-            "pydantic model."
-        )
-    within |= {typed_dict}
-    hints = typing_extensions.get_type_hints(typed_dict, include_extras=True)
-    members = {
-        name: _as_known_member(hint, name in typed_dict.__required_keys__, within) for name, hint in hints.items()
-    }
-    made = typing_extensions.TypedDict(typed_dict.__name__, members)  # type: ignore[misc]
-    made.__module__, made.__doc__ = _MADE_HERE, typed_dict.__doc__
-    return made
-
-
-def _as_known_member(hint: Any, is_required: bool, within: frozenset[Any]) -> Any:
-    # With postponed annotations, `__required_keys__` is wrong for these.
-    if get_origin(hint) in (typing_extensions.Required, typing_extensions.NotRequired):
-        return to_pydantic_type(hint, within)
-    shown = to_pydantic_type(hint, within)
-    return shown if is_required else typing_extensions.NotRequired[shown]
-
-
-_MADE_HERE = __name__
 
 
 class _Unset:
@@ -331,6 +261,8 @@ class _Unset:
 
 
 UNSET: Final = _Unset()
+
+_MEDIA_TYPE = r"[a-z0-9!#$&^_.+-]+/([a-z0-9!#$&^_.+-]+|\*)"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -359,13 +291,13 @@ class Upload:
             raise InvalidParameter(f"`media_types` must be a sequence. Write `media_types=({self.media_types!r},)`.")
         given: Sequence[object] = self.media_types
         for media_type in given:
-            if not isinstance(media_type, str) or not is_media_type(media_type):
+            if not isinstance(media_type, str) or not re.fullmatch(_MEDIA_TYPE, media_type):
                 raise InvalidParameter(
                     f"`media_types` contains {media_type!r}, which is not a lowercase media type. Use one such as "
                     "`application/pdf` or `image/*`."
                 )
 
-    def __get_pydantic_json_schema__(self, core_schema: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
+    def __get_pydantic_json_schema__(self, core_schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         schema = handler(core_schema)
         if self.max_bytes is not None:
             schema[MAX_BYTES] = self.max_bytes
@@ -381,8 +313,3 @@ class Upload:
         """Whether files of this media type are allowed."""
         family = media_type.partition("/")[0] + "/*"
         return not self.media_types or media_type in self.media_types or family in self.media_types
-
-
-def is_media_type(text: str) -> bool:
-    """Whether the text is a media type, or a pattern such as `image/*`."""
-    return re.fullmatch(r"[a-z0-9!#$&^_.+-]+/([a-z0-9!#$&^_.+-]+|\*)", text) is not None

@@ -188,7 +188,7 @@ class TestRegisteredType:
     @pytest.fixture
     def money(self, monkeypatch: pytest.MonkeyPatch) -> type[Money]:
         """Registers `Money` during the test."""
-        monkeypatch.setattr(_types, "_registered", dict(_types._registered))
+        monkeypatch.setitem(_types.custom_types, Money, None)  # Removes it after the test.
         register(
             Money,
             shown_as=Annotated[Decimal, Field(decimal_places=2)],

@@ -35,10 +35,11 @@ from .scalars import (
 )
 
 # The first type that matches a schema wins, so specific types come before general ones.
-register(ApprovalType, ToolCallType, ReviewType, FrameType, FileType)
 register(ConstType, ChoiceType, ChoicesType, OptionalType, UnionType)
 register(DecimalType, DateType, TimeType, DatetimeType, NaiveDatetimeType, TimedeltaType)
 register(UuidType, UrlType, EmailType, SecretType, StrType)
 register(IntType, FloatType, BoolType)
 register(TupleType, FilesType, ListType, ObjectType, MapType)
 register(JsonType)
+# JSON matches every schema, so these are only used if a schema names them.
+register(ApprovalType, ToolCallType, ReviewType, FrameType, FileType)

@@ -19,12 +19,12 @@ from pydantic_core import PydanticSerializationError, to_jsonable_python
 from typing_extensions import Self
 
 from .._text import first_line, short_repr, type_of
-from .._types import KIND, LABELS, CustomType, to_pydantic_type
+from .._types import KIND, LABELS, CustomType
 from ..errors import InvalidParameter
 from .choices import ChoiceType
 from .containers import key_text
 from .form import Form, Rows, matching_rows
-from .python_types import Fields, as_python, schema_of, tidy_defaults, type_name, with_naive_datetimes
+from .python_types import Fields, as_python, schema_of, tidy_defaults, to_pydantic_type, type_name, with_naive_datetimes
 from .validation import (
     ROOT,
     InvalidValue,
@@ -32,6 +32,7 @@ from .validation import (
     Path,
     ValidationProblem,
     format_path,
+    is_same,
     parse_items,
     parse_parts,
     sorted_json,
@@ -514,7 +515,7 @@ def _computed_attributes(fields: Fields, original: Any, baseline: Any, answer: A
 
 def _equal(one: Any, other: Any) -> bool:
     try:
-        return type(one) is type(other) and bool(one == other)
+        return is_same(one, other)
     except Exception:  # Arrays and data frames have no single truth value.
         return False
 

@@ -13,7 +13,7 @@ from pydantic import JsonValue
 
 from .._text import quoted
 from .._types import KIND, LABELS, REASON_TO
-from .containers import GIVEN, ObjectType, OneFieldType, as_json, items_of, members_of, optional_field
+from .containers import GIVEN, ObjectType, OneFieldType, as_json, as_object, items_of, members_of, optional_field
 from .field_type import (
     Choice,
     FieldContext,
@@ -37,6 +37,7 @@ from .validation import (
     check_count,
     describe,
     describe_kind,
+    is_same,
     join_words,
     label_from_name,
     read_json,
@@ -142,7 +143,7 @@ class ChoiceType(FieldType):
         return " | ".join(json.dumps(option.value, ensure_ascii=False) for option in self.options)
 
     def option_for(self, value: object) -> Choice | None:
-        return next((option for option in self.options if _is_same(option.value, value)), None)
+        return next((option for option in self.options if is_same(option.value, value)), None)
 
     def _not_one_of(self, given: str) -> str:
         return f"{given} is not one of the choices: {join_words([option.key for option in self.options])}."
@@ -212,10 +213,6 @@ class ApprovalType(ObjectType):
     """Two buttons and a reason."""
 
     name = "approval"
-
-    @classmethod
-    def matches(cls, node: Node) -> bool:
-        return False  # The schema names this type.
 
     @cached_property
     def members(self) -> Mapping[Any, FieldType]:
@@ -311,10 +308,10 @@ class ToolCallType(ApprovalType):
 
     def format(self, value: JsonValue) -> FormattedValue:
         content = members_of(value)
-        names = (_REASON, _REMEMBER, _ARGUMENTS) if content.get(_APPROVED) else (_REASON, _ARGUMENTS)
-        details = {name: content[name] for name in names if content.get(name)}
         if _APPROVED not in content:
             return self.format_proposed()
+        names = (_REASON, _REMEMBER, _ARGUMENTS) if content.get(_APPROVED) else (_REASON, _ARGUMENTS)
+        details = {name: content[name] for name in names if content.get(name)}
         return ObjectType.format(self, {_APPROVED: content[_APPROVED], **details}) if details else super().format(value)
 
 
@@ -497,9 +494,7 @@ class UnionType(FieldType):
     def parse_json(self, value: object) -> JsonValue:
         if self.tag_name is None:
             return self._first_match(value)
-        content = as_json(value)
-        if not isinstance(content, dict):
-            raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
+        content = as_object(value)
         tag = content.get(self.tag_name)
         if str(tag) not in self.variants:
             given = f"Its `{self.tag_name}` is {describe(tag)}."
@@ -579,7 +574,7 @@ class UnionType(FieldType):
             # Parse once per type: for recursive types, the work would double with each level.
             with contextlib.suppress(InvalidValue):
                 parsed = child.parse_json(value)
-                if _is_same(parsed, value):
+                if is_same(parsed, value):
                     return parsed
                 readings.append(parsed)
         if not readings:
@@ -598,10 +593,6 @@ def _may_be(node: Node, value: JsonValue) -> bool:
 
 def _parses_as_itself(field_type: FieldType, value: object) -> bool:
     try:
-        return _is_same(field_type.parse_json(value), value)
+        return is_same(field_type.parse_json(value), value)
     except InvalidValue:
         return False
-
-
-def _is_same(parsed: JsonValue, value: object) -> bool:
-    return type(parsed) is type(value) and parsed == value

@@ -9,8 +9,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from decimal import MAX_PREC, Context, Decimal
-from functools import cached_property, partial
-from typing import Any, ClassVar
+from functools import cached_property
+from typing import Any, ClassVar, cast
 
 from pydantic import JsonValue
 
@@ -37,9 +37,11 @@ from .validation import (
     count_values,
     describe,
     describe_kind,
+    is_same,
     join_words,
     parse_items,
     read_json,
+    sorted_json,
 )
 
 MAX_ROWS = 2_000
@@ -70,6 +72,13 @@ def as_json(value: object) -> object:
         return read_json(value)
     except ValueError:
         return value
+
+
+def as_object(value: object) -> dict[str, Any]:
+    content = as_json(value)
+    if not isinstance(content, dict):
+        raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
+    return content
 
 
 def items_of(value: JsonValue) -> list[JsonValue]:
@@ -206,8 +215,7 @@ class ObjectType(CompoundType):
         members = []
         for name, child in self.shown_members.items():
             at = context.inside(name, (*context.path, name), child.node.label)
-            make = partial(optional_field, child) if self._is_optional(name) else child.field
-            members.append(make(at))
+            members.append(optional_field(child, at) if self._is_optional(name) else child.field(at))
         return self.build_field(context, kind="object", members=tuple(members))
 
     def format(self, value: JsonValue) -> FormattedValue:
@@ -304,7 +312,7 @@ class ConstType(FieldType):
 
     def parse_json(self, value: object) -> JsonValue:
         only = self.default_example()
-        if (type(value) is not type(only) or value != only) and value != str(only):
+        if not is_same(value, only) and value != str(only):
             raise InvalidValue(f"{describe(value)} is not {json.dumps(only)}, the only valid value.")
         return only
 
@@ -318,8 +326,7 @@ class ConstType(FieldType):
         return FormattedValue(text=str(self.default_example()))
 
     def default_example(self) -> JsonValue:
-        only: JsonValue = self.node.get("const")
-        return only
+        return cast(JsonValue, self.node.get("const"))
 
     def outline(self) -> str:
         return json.dumps(self.default_example(), ensure_ascii=False)
@@ -472,7 +479,7 @@ def _hashable(item: Node, value: JsonValue) -> object:
 
 def _set_order(value: JsonValue) -> tuple[bool, float, str]:
     is_number = isinstance(value, float) or (isinstance(value, int) and abs(value) < 2**53)
-    return not is_number, float(value) if is_number else 0.0, json.dumps(value, sort_keys=True)  # type: ignore[arg-type]
+    return not is_number, float(value) if is_number else 0.0, sorted_json(value)  # type: ignore[arg-type]
 
 
 class MapType(RowsType):
@@ -515,9 +522,7 @@ class MapType(RowsType):
         return self._parse_entries(((_typed_key(entries, row), row) for row in rows), parse)
 
     def parse_json(self, value: object) -> JsonValue:
-        content = as_json(value)
-        if not isinstance(content, dict):
-            raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
+        content = as_object(value)
         count_values(2 * len(content))
         return self._parse_entries(content.items(), self.item.parse_part)
 
@@ -595,10 +600,6 @@ class ReviewType(ListType):
     """All decisions of a review. Its form is a separate page."""
 
     name = _REVIEW
-
-    @classmethod
-    def matches(cls, node: Node) -> bool:
-        return False  # The schema names this type.
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         raise InvalidValue("A review is answered item by item. Open its page, or send the whole list as JSON.")

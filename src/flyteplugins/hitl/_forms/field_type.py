@@ -6,6 +6,7 @@ import re
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import ClassVar
@@ -103,7 +104,11 @@ class FormEntries:
             return self
         place = rows.index(row)
         rows.insert(min(max(place + steps, 0), len(rows) - 1), rows.pop(place))
-        return FormEntries((*(pair for pair in self._pairs if pair[0] != name), *((name, each) for each in rows)))
+        return self.with_texts(name, *rows)
+
+    def with_texts(self, name: str, *texts: str) -> FormEntries:
+        """Replaces all entries with this name."""
+        return FormEntries((*(pair for pair in self._pairs if pair[0] != name), *((name, text) for text in texts)))
 
 
 def nested_name(name: str, step: str | int) -> str:
@@ -399,7 +404,7 @@ class FieldType(ABC):
         self.transform(value, {"secret": found.append})
         return bool(found)
 
-    def build_field(self, context: FieldContext, **content: object) -> FormField:
+    def build_field(self, context: FieldContext, cls: type[FormField] = FormField, /, **content: object) -> FormField:
         """Builds the field from what all types have in common and `content`."""
         path = format_path(context.path)
         values = {
@@ -413,7 +418,7 @@ class FieldType(ABC):
             "errors": context.errors.get(path, ()),
             **content,
         }
-        return context.budget.spend(FormField(**values))  # type: ignore[arg-type]
+        return context.budget.spend(cls(**values))  # type: ignore[arg-type]
 
 
 class TextType(FieldType):
@@ -441,9 +446,6 @@ class TextType(FieldType):
 
     def attributes(self) -> dict[str, str]:
         return {"type": self.input_type, "placeholder": self.to_text(self.sample), "spellcheck": "false"}
-
-    def is_blank(self, value: JsonValue) -> bool:
-        return value is None
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         text = entries.one(name)
@@ -473,14 +475,11 @@ class TextType(FieldType):
         # The limits themselves are often valid.
         keywords = ("minimum", "maximum", "formatMinimum", "formatMaximum", "multipleOf", "x-multiple-of")
         limits = (self.node[keyword] for keyword in keywords if keyword in self.node)
-        return next((each for each in (self.sample, *limits) if self._is_valid(each)), self.sample)
-
-    def _is_valid(self, value: JsonValue) -> bool:
-        try:
-            self.parse_json(value)
-        except InvalidValue:
-            return False
-        return True
+        for each in (self.sample, *limits):
+            with suppress(InvalidValue):
+                self.parse_json(each)
+                return each
+        return self.sample
 
 
 _registry: list[type[FieldType]] = []

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any
 
 from pydantic import JsonValue
 
@@ -13,7 +12,7 @@ from .._types import KIND, MAX_BYTES, MEDIA_TYPES, Upload
 from .containers import OneFieldType, as_json, members_of
 from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair
 from .scalars import sentence
-from .validation import InvalidValue, Node, describe, join_words
+from .validation import InvalidValue, Node, describe, format_path, join_words
 
 UPLOAD_ID = re.compile(r"[a-z2-7]{26}")
 
@@ -62,7 +61,9 @@ class FileType(FieldType):
             yield name, str(members_of(value)["upload"])
 
     def field(self, context: FieldContext) -> FormField:
-        return _file_field(self.build_field(context), _limits_of(self.node), context.entries.rows(context.name)[-1:])
+        return self.build_field(
+            context, FileField, uploads=context.entries.rows(context.name)[-1:], **_limits_and_hint(self.node)
+        )
 
     def format(self, value: JsonValue) -> FormattedValue:
         content = members_of(value)
@@ -84,21 +85,24 @@ class FilesType(OneFieldType):
         return super().matches(node) and node.child(node["items"]).get(KIND) == FileType.name
 
     def field(self, context: FieldContext) -> FormField:
-        plain = self.build_field(context, is_required=self.node.get("minItems", 0) > 0)
-        uploads = context.entries.rows(context.name)
+        path, uploads = format_path(context.path), context.entries.rows(context.name)
         # The files have no fields of their own, so their errors are shown here.
-        file_errors = tuple(
+        errors = context.errors.get(path, ()) + tuple(
             f"{number + 1}: {reason}"
             for number in range(len(uploads))
-            for reason in context.errors.get(f"{plain.path}.{number}", ())
+            for reason in context.errors.get(f"{path}.{number}", ())
         )
-        has_limits = {MAX_BYTES, MEDIA_TYPES} & set(self.node.schema)
-        limits = _limits_of(self.node if has_limits else self.item.node)
-        return _file_field(plain, limits, uploads, takes_several=True, errors=(*plain.errors, *file_errors))
+        is_required = self.node.min_count > 0
+        limits = _limits_and_hint(self.node if MAX_BYTES in self.node or MEDIA_TYPES in self.node else self.item.node)
+        return self.build_field(
+            context, FileField, is_required=is_required, uploads=uploads, takes_several=True, errors=errors, **limits
+        )
 
 
-def _limits_of(node: Node) -> Upload:
-    return Upload(max_bytes=node.get(MAX_BYTES), media_types=tuple(node.get(MEDIA_TYPES, ())))
+def _limits_and_hint(node: Node) -> dict[str, object]:
+    limits = Upload(max_bytes=node.get(MAX_BYTES), media_types=tuple(node.get(MEDIA_TYPES, ())))
+    size = "" if limits.max_bytes is None else f"at most {format_size(limits.max_bytes)}"
+    return {"limits": limits, "hint": sentence(format_media_types(limits), size)}
 
 
 def format_media_types(limits: Upload) -> str:
@@ -119,9 +123,3 @@ def format_size(size: int) -> str:
     while amount >= 999.95 and unit < len(_UNITS) - 1:
         amount, unit = amount / 1000, unit + 1
     return f"{amount:.1f}".removesuffix(".0") + f" {_UNITS[unit]}"
-
-
-def _file_field(plain: FormField, limits: Upload, uploads: Any, **content: Any) -> FileField:
-    size = "" if limits.max_bytes is None else f"at most {format_size(limits.max_bytes)}"
-    values = {**vars(plain), "hint": sentence(format_media_types(limits), size), **content}
-    return FileField(**values, limits=limits, uploads=tuple(uploads))

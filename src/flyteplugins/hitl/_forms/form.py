@@ -39,6 +39,7 @@ from .validation import (
     ValidationProblem,
     count_parts,
     format_path,
+    is_same,
     sorted_json,
     subschemas,
     validation_budget,
@@ -80,7 +81,7 @@ def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change
     elif isinstance(before, list) and isinstance(after, list):
         pairs = _pair_rows(before, after, rows.get(format_path((ROOT, *path))))
     else:
-        if type(before) is not type(after) or before != after:
+        if not is_same(before, after):
             yield Change(path=format_path(path), kind="edited", before=before, after=after)
         return
     for old, new in pairs:
@@ -187,8 +188,7 @@ class Form:
     def with_choice(self, entries: FormEntries, choice: Choice) -> FormEntries:
         """Selects one of `choices`, and keeps the other entries."""
         field = self.field(entries)
-        name = field.members[0].name if self.kind == "approval" else field.name
-        return FormEntries([*(pair for pair in entries if pair[0] != name), (name, choice.key)])
+        return entries.with_texts(field.members[0].name if self.kind == "approval" else field.name, choice.key)
 
     def secret_names(self, entries: FormEntries) -> frozenset[str]:
         if not self.takes_secrets:
@@ -294,8 +294,7 @@ class Form:
         if verb == "show":
             shown = next(each for each in field.rows if each.row == row)
             blank = (pair for pair in shown.added if not entries.all(pair[0]))
-            chosen = nested_name(name, VARIANT)
-            return FormEntries((*(pair for pair in entries if pair[0] != chosen), (chosen, row), *blank))
+            return FormEntries((*entries.with_texts(nested_name(name, VARIANT), row), *blank))
         if verb == "add":
             return entries.with_row(name, field.added)
         if verb == "remove":

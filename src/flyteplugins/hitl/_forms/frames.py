@@ -29,7 +29,7 @@ from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, Fo
 from .form import Rows
 from .python_types import OPEN_A_FRAME
 from .scalars import parse_datetime
-from .validation import MAX_CHANGE_PARTS, InvalidValue, Node, ValidationProblems, parse_items, read_json
+from .validation import MAX_CHANGE_PARTS, InvalidValue, Node, ValidationProblems, is_same, parse_items, read_json
 
 MAX_ROWS = 100_000
 """What a browser can scroll smoothly."""
@@ -179,7 +179,7 @@ class Column(Frozen):
         """Whether the data frame stores the same for both."""
         if self.kind == "float" and isinstance(one, float) and isinstance(other, float):
             return self._pack(one) == self._pack(other)  # Tells 0.0 from -0.0.
-        return type(one) is type(other) and one == other
+        return is_same(one, other)
 
     @cached_property
     def _field(self) -> FieldType:
@@ -224,8 +224,12 @@ def as_cells(values: Iterable[Any], column: Column) -> list[Cell]:
     }
     read = convert.get(column.kind)
     cells = [value if value is None or read is None else read(value) for value in values]
-    if column.kind == "str":
-        _check_texts(column.name, cells)
+    for row, cell in enumerate(cells if column.kind == "str" else ()):
+        if isinstance(cell, str) and len(cell) > MAX_CELL_CHARACTERS:
+            raise InvalidParameter(
+                f"The column {short_repr(column.name)} has {len(cell):,} characters in row {row}. The limit "
+                f"is {MAX_CELL_CHARACTERS:,}. Shorten it, or leave out the column."
+            )
     return cells
 
 
@@ -323,23 +327,6 @@ class _StoredCells(Sequence[Cell]):
         return self.decode(self.first_block + block)[position]
 
 
-def check_size(rows: int, columns: int) -> None:
-    for count, limit, what in ((rows, MAX_ROWS, "rows"), (columns, MAX_COLUMNS, "columns")):
-        if count > limit:
-            raise InvalidParameter(
-                f"The data frame has {count:,} {what}. The limit is {limit:,}. Ask for a part of it."
-            )
-
-
-def _check_texts(name: str, cells: Sequence[Cell]) -> None:
-    for row, cell in enumerate(cells):
-        if isinstance(cell, str) and len(cell) > MAX_CELL_CHARACTERS:
-            raise InvalidParameter(
-                f"The column {short_repr(name)} has {len(cell):,} characters in row {row}. The limit "
-                f"is {MAX_CELL_CHARACTERS:,}. Shorten it, or leave out the column."
-            )
-
-
 def as_text(value: object) -> str:
     """Formats a value that can't be edited: short, and the same in each attempt of a task."""
     ordered = sorted(value, key=repr) if isinstance(value, (set, frozenset)) else value
@@ -350,6 +337,8 @@ def as_text(value: object) -> str:
     text = truncate(_ADDRESS.sub("", text[:2000]), _MAX_SHOWN_CHARACTERS)
     return text.encode(errors="backslashreplace").decode()
 
+
+# Changes to a table
 
 _ANY_CELL: JsonValue = {"type": ["boolean", "number", "string", "null"]}
 _POSITION: JsonValue = {"type": "integer", "minimum": 0}
@@ -510,6 +499,9 @@ def _read_text(text: str) -> object:
         raise InvalidValue(f"The list of changes can't be read: {error}.") from None
 
 
+# Data frames, in the workflow
+
+
 def is_frame_type(python_type: object) -> bool:
     """Whether a type is a data frame that can be edited."""
     is_data_frame = getattr(python_type, "__name__", None) == "DataFrame"
@@ -518,7 +510,13 @@ def is_frame_type(python_type: object) -> bool:
 
 def table_of(frame: Any) -> FrameTable:
     """Returns the table that a person edits, or raises `InvalidParameter`."""
-    table: FrameTable = _library(frame).table(frame)
+    library = _library(frame)
+    for count, limit, what in zip(frame.shape, (MAX_ROWS, MAX_COLUMNS), ("rows", "columns"), strict=True):
+        if count > limit:
+            raise InvalidParameter(
+                f"The data frame has {count:,} {what}. The limit is {limit:,}. Ask for a part of it."
+            )
+    table: FrameTable = library.table(frame)
     return replace(table, why_no_rows=table.why_no_rows or _why_no_rows(table.columns))
 
 
@@ -548,20 +546,13 @@ def list_changes(frame: Any, changes: FrameChanges) -> tuple[FrameChange, ...]:
     new_rows = [*(new_position[row] for row in edited), *range(len(kept), len(new_labels))]
     old = dict(zip(old_rows, library.rows(frame, old_rows), strict=True))
     new = dict(zip(new_rows, library.rows(result, new_rows), strict=True))
-    return (
-        *(
-            FrameChange(
-                kind="edited",
-                row=labels[row],
-                column=names[column],
-                before=old[row][column],
-                after=new[new_position[row]][column],
-            )
-            for row, column, _ in changes.edited
-        ),
-        *(FrameChange(kind="added", row=new_labels[row], after=new[row]) for row in new_rows[len(edited) :]),
-        *(FrameChange(kind="removed", row=labels[row], before=old[row]) for row in changes.removed),
-    )
+    listed = []
+    for row, column, _ in changes.edited:
+        before, after = old[row][column], new[new_position[row]][column]
+        listed.append(FrameChange(kind="edited", row=labels[row], column=names[column], before=before, after=after))
+    listed += [FrameChange(kind="added", row=new_labels[row], after=new[row]) for row in new_rows[len(edited) :]]
+    listed += [FrameChange(kind="removed", row=labels[row], before=old[row]) for row in changes.removed]
+    return tuple(listed)
 
 
 def _package_of(python_type: object) -> str:

@@ -13,19 +13,7 @@ import numpy as np
 import pandas as pd
 
 from ..errors import InvalidParameter
-from .frames import (
-    DIGITS,
-    MAX_ROWS,
-    Cell,
-    Column,
-    FrameChanges,
-    FrameTable,
-    as_cells,
-    as_text,
-    as_values,
-    check_size,
-    find_zone,
-)
+from .frames import DIGITS, MAX_ROWS, Cell, Column, FrameChanges, FrameTable, as_cells, as_text, as_values, find_zone
 
 _INTS = (
     *(pd.Int8Dtype, pd.Int16Dtype, pd.Int32Dtype, pd.Int64Dtype),
@@ -41,7 +29,6 @@ def table(frame: pd.DataFrame) -> FrameTable:
             "The data frame has several levels of column names, which can't be edited as a table. Flatten them: "
             '`frame.columns = ["_".join(map(str, names)) for names in frame.columns]`.'
         )
-    check_size(len(frame), frame.shape[1])
     index, columns = frame.index, _columns(frame)
     is_counted = isinstance(index, pd.RangeIndex) and index.start == 0 and index.step == 1
     parts = [label if isinstance(index, pd.MultiIndex) else (label,) for label in index]

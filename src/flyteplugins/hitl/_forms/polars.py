@@ -11,13 +11,12 @@ from typing import Any
 
 import polars as pl
 
-from .frames import Cell, Column, FrameChanges, FrameTable, as_cells, as_text, as_values, check_size, find_zone
+from .frames import Cell, Column, FrameChanges, FrameTable, as_cells, as_text, as_values, find_zone
 
 _SIZED = re.compile(r"(U?)(Int|Float)([0-9]+)")
 
 
 def table(frame: pl.DataFrame) -> FrameTable:
-    check_size(frame.height, frame.width)
     columns = _columns(frame)
     cells = [as_cells(_values(series, column), column) for series, column in zip(frame, columns, strict=True)]
     return FrameTable(columns=columns, cells=cells, row_count=frame.height)

@@ -9,21 +9,24 @@ from __future__ import annotations
 import functools
 import math
 import re
-from collections.abc import Iterator, Mapping, Sequence
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
+from itertools import combinations
 from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from pydantic import JsonValue, NaiveDatetime, TypeAdapter
 from pydantic.errors import PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
-from typing_extensions import NotRequired, TypedDict
+from typing_extensions import NotRequired, Required, TypedDict, get_type_hints, is_typeddict
 
 from .._text import first_line
-from .._types import KEYS, KIND, LABELS, CustomType, Upload, custom_type_of
+from .._types import CUSTOM_TYPE, KEYS, KIND, LABELS, CustomType, Upload, custom_types
 from ..errors import UnsupportedType
 from .field_type import field_type_of
 from .scalars import SCHEMES, iso_duration
@@ -148,7 +151,7 @@ class AnswerSchema(GenerateJsonSchema):
             answer |= {keyword: _limit_as_text(limit) for keyword, limit in limits.items() if limit is not None}
         if _has_hidden_rules(schema, answer):
             self.needs_workflow = True
-        custom_type = custom_type_of(schema)
+        custom_type = (schema.get("metadata") or {}).get(CUSTOM_TYPE)
         if custom_type is not None:
             self.custom_types[custom_type.python_type] = custom_type
         if not self._depth:
@@ -335,16 +338,13 @@ def _check_union(variants: list[Schema]) -> None:
 
 
 def _shares_a_type(variants: list[Schema]) -> bool:
-    kinds = [frozenset(_json_types(each)) for each in variants]
-    return any(one & other for number, one in enumerate(kinds) for other in kinds[:number])
+    return any(one & other for one, other in combinations(map(_json_types, variants), 2))
 
 
-def _json_types(schema: Schema) -> Iterator[str]:
-    for option in schema.get("enum", ()):
-        yield "string" if isinstance(option, str) else "number"
-    if "enum" not in schema:
-        kind = str(schema.get("type"))
-        yield "number" if kind == "integer" else kind
+def _json_types(schema: Schema) -> set[str]:
+    if "enum" in schema:
+        return {"string" if isinstance(option, str) else "number" for option in schema["enum"]}
+    return {"number" if schema.get("type") == "integer" else str(schema.get("type"))}
 
 
 _LIMIT_KEYWORDS = {
@@ -377,23 +377,20 @@ def tidy_defaults(schema: Schema) -> None:
     """Normalizes all defaults and examples, and removes those that are invalid or contain secrets."""
     root = Node({}, schema.get("$defs", {}))
     for part in subschemas(schema):
-        if "default" in part:
-            for default in _normalize(root, part, part.pop("default")):
-                part["default"] = default
-        if "examples" in part:
-            examples = [each for given in part.pop("examples") for each in _normalize(root, part, given)]
-            if examples:
-                part["examples"] = examples
+        if "default" in part and (defaults := _valid_values([part.pop("default")], root.child(part))):
+            part["default"] = defaults[0]
+        if "examples" in part and (examples := _valid_values(part.pop("examples"), root.child(part))):
+            part["examples"] = examples
 
 
-def _normalize(root: Node, part: Schema, given: Any) -> list[JsonValue]:
-    """Returns a list with the value, or an empty one."""
-    field_type = field_type_of(root.child(part))
-    try:
-        value = field_type.parse_json(given)
-        return [] if field_type.has_secret(value) else [value]
-    except (InvalidValue, RecursionError):
-        return []
+def _valid_values(given: Sequence[Any], node: Node) -> list[JsonValue]:
+    field_type, values = field_type_of(node), []
+    for each in given:
+        with suppress(InvalidValue, RecursionError):
+            value = field_type.parse_json(each)
+            if not field_type.has_secret(value):
+                values.append(value)
+    return values
 
 
 def schema_of(annotation: Any, named: str) -> tuple[TypeAdapter[Any], Schema, AnswerSchema]:
@@ -466,6 +463,62 @@ def _mark_naive_datetimes(schema: Any, definitions: Any, value: JsonValue) -> No
     for number, each in enumerate(value if isinstance(value, list) else ()):
         fixed = schema.get("prefixItems", ())
         _mark_naive_datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)
+
+
+def to_pydantic_type(annotation: Any, within: frozenset[Any] = frozenset()) -> Any:
+    """Converts a type to one that pydantic understands: replaces registered types and, on old Pythons, `TypedDict`s.
+
+    Args:
+        within: The `TypedDict`s that contain it.
+    """
+    if isinstance(annotation, type) and annotation in custom_types:
+        return Annotated[annotation, custom_types[annotation]]
+    if is_typeddict(annotation):
+        return _as_known_typed_dict(annotation, within)
+    origin, arguments = get_origin(annotation), get_args(annotation)
+    if not arguments or origin is Literal:
+        return annotation
+    parts = arguments[:1] if origin is Annotated else arguments
+    shown = (*(to_pydantic_type(part, within) for part in parts), *arguments[len(parts) :])
+    if all(one is other for one, other in zip(shown, arguments, strict=True)):
+        return annotation
+    if origin is Annotated:
+        return Annotated[shown]
+    return Union[shown] if origin in (Union, UnionType) else origin[shown]  # noqa: UP007
+
+
+_CONVERTED = "flyteplugins.hitl._types"
+"""The `__module__` of `TypedDict`s that were already converted."""
+
+
+def _as_known_typed_dict(typed_dict: Any, within: frozenset[Any]) -> Any:
+    """Before Python 3.12, pydantic only supports the `TypedDict` of typing_extensions."""
+    if sys.version_info >= (3, 12) or typed_dict.__module__ == _CONVERTED:
+        return typed_dict
+    if typed_dict in within:
+        raise UnsupportedType(
+            f"`{typed_dict.__name__}` contains itself, which needs Python 3.12 for a `TypedDict`. Use a dataclass or a "
+            "pydantic model."
+        )
+    within |= {typed_dict}
+    hints = get_type_hints(typed_dict, include_extras=True)
+    members = {
+        name: _as_known_member(hint, name in typed_dict.__required_keys__, within) for name, hint in hints.items()
+    }
+    made = TypedDict(typed_dict.__name__, members)  # type: ignore[misc]
+    made.__module__, made.__doc__ = _CONVERTED, typed_dict.__doc__
+    return made
+
+
+def _as_known_member(hint: Any, is_required: bool, within: frozenset[Any]) -> Any:
+    # With postponed annotations, `__required_keys__` is wrong for these.
+    if get_origin(hint) in (Required, NotRequired):
+        return to_pydantic_type(hint, within)
+    shown = to_pydantic_type(hint, within)
+    return shown if is_required else NotRequired[shown]
+
+
+# The types of values
 
 
 def as_python(value: Any) -> Any:

@@ -98,6 +98,9 @@ class ParsedType(TextType):
             pass
         raise InvalidValue(f"{quoted(stripped)} is not {self.what}. {self.advice}")
 
+    def is_blank(self, value: JsonValue) -> bool:
+        return value is None
+
     def hint(self) -> str:
         return sentence(format_limits(self.node)) or self.default_hint
 
@@ -182,9 +185,6 @@ class StrType(TextType):
             text = text.lower() if self.node[CASE] == "lower" else text.upper()
         check_text(self.node, text)
         return text
-
-    def is_blank(self, value: JsonValue) -> bool:
-        return False  # An empty field is an empty text.
 
     def hint(self) -> str:
         shortest, pattern = self.node.get("minLength", 0), self.node.get("pattern")
@@ -338,9 +338,6 @@ class SecretType(TextType):
         check_text(self.node, validate_unicode(text))
         return text
 
-    def is_blank(self, value: JsonValue) -> bool:
-        return False
-
     def to_text(self, value: JsonValue) -> str:
         return ""  # Never send a secret to a browser: neither a default, nor one that was typed and rejected.
 
@@ -352,7 +349,7 @@ class SecretType(TextType):
 
 
 class JsonType(TextType):
-    """JSON, typed as text. It claims every schema, so register it last."""
+    """JSON, typed as text. The fallback for every schema that no other type matches."""
 
     name = "json"
     sample = {"name": 1}  # noqa: RUF012
@@ -386,15 +383,14 @@ class JsonType(TextType):
             check_count(self.node, len(content))
         return content
 
-    def is_blank(self, value: JsonValue) -> bool:
-        return False  # `null` is JSON.
-
     def to_text(self, value: JsonValue) -> str:
         return json.dumps(value, indent=2, ensure_ascii=False)
 
     def hint(self) -> str:
         return 'JSON: text in double quotes, true, false, null, numbers, [lists] and {"objects": 1}.'
 
+
+# Dates, times and durations
 
 TemporalT = TypeVar("TemporalT", date, time, datetime)
 

@@ -19,12 +19,12 @@ from typing_extensions import TypedDict
 
 from .._settings import Settings
 from .._text import type_of
-from .._types import KIND, LABELS, to_pydantic_type
+from .._types import KIND, LABELS
 from ..errors import InvalidParameter
 from .answer_spec import PydanticSpec, spec_for
 from .choices import ToolCallType
 from .form import check_sendable
-from .python_types import as_python, infer_type
+from .python_types import as_python, infer_type, to_pydantic_type
 from .scalars import HIDDEN
 
 _INJECTED = {

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import operator
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -16,13 +15,15 @@ from decimal import Decimal, InvalidOperation
 from functools import lru_cache
 from typing import IO, Any, NoReturn, TypeAlias, TypeVar, cast
 
-from pydantic_core import CoreSchema, SchemaValidator, ValidationError, core_schema
+from pydantic_core import CoreSchema, SchemaValidator, core_schema
 
 from .._text import quoted, short_repr
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer
 
 ROOT = "value"
 """The name of the form field that holds the whole answer. Names of nested fields start with it: `value.items.0`."""
+
+# JSON values
 
 MAX_PARTS = 100_000
 """Maximum number of JSON values in an answer. Validating that many takes a few seconds."""
@@ -76,6 +77,18 @@ def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return members
 
 
+def sorted_json(value: object) -> str:
+    """Serializes JSON with sorted keys, so that two values are equal exactly when their texts are."""
+    return json.dumps(value, sort_keys=True)
+
+
+def is_same(one: object, other: object) -> bool:
+    """Like `==`, but tells `1`, `1.0` and `True` apart."""
+    return type(one) is type(other) and bool(one == other)
+
+
+# Errors
+
 Path: TypeAlias = tuple[str | int, ...]
 """The location of a value inside another one: object keys and list indexes."""
 
@@ -113,7 +126,8 @@ class ValidationProblems:
 
     def add(self, reason: str, path: Path = ()) -> None:
         self._found.append(ValidationProblem(reason, path))
-        self._raise_if_full()
+        if len(self._found) >= MAX_PROBLEMS:
+            raise InvalidValue(*self._found[:MAX_PROBLEMS]) from None
 
     @contextmanager
     def at(self, *path: str | int) -> Iterator[None]:
@@ -121,16 +135,12 @@ class ValidationProblems:
         try:
             yield
         except InvalidValue as error:
-            self._found.extend(ValidationProblem(each.reason, (*path, *each.path)) for each in error.problems)
-            self._raise_if_full()
+            for each in error.problems:
+                self.add(each.reason, (*path, *each.path))
 
     def raise_any(self) -> None:
         if self._found:
             raise InvalidValue(*self._found)
-
-    def _raise_if_full(self) -> None:
-        if len(self._found) >= MAX_PROBLEMS:
-            raise InvalidValue(*self._found[:MAX_PROBLEMS]) from None
 
 
 def parse_parts(parts: Iterable[tuple[StepT, T]], parse: Callable[[T], ParsedT]) -> dict[StepT, ParsedT]:
@@ -153,17 +163,10 @@ def format_path(path: Iterable[str | int]) -> str:
     return ".".join(str(step).replace("~", "~0").replace(".", "~1") for step in path)
 
 
-def sorted_json(value: object) -> str:
-    """Serializes JSON with sorted keys, so that two values are equal exactly when their texts are."""
-    return json.dumps(value, sort_keys=True)
-
-
 def describe(value: object) -> str:
     """Describes a JSON value in an error message, as its sender wrote it."""
-    if value is None:
-        return "null"
-    if isinstance(value, bool):
-        return "true" if value else "false"
+    if value is None or isinstance(value, bool):
+        return json.dumps(value)
     if isinstance(value, (list, dict)):
         return "A list" if isinstance(value, list) else "An object"
     return quoted(value) if isinstance(value, str) else short_repr(value)
@@ -192,6 +195,8 @@ def join_words(words: Sequence[str], limit: int = 12) -> str:
     more = f" and {len(words) - limit} more" if len(words) > limit else ""
     return ", ".join(words[:limit]) + more
 
+
+# The stored schema and its rules
 
 Schema = dict[str, Any]
 
@@ -384,11 +389,12 @@ def _pattern_validator(pattern: str) -> SchemaValidator:
 
 def _is_valid(validator: SchemaValidator, value: object) -> bool:
     try:
-        validator.validate_python(value)
-    except (ValidationError, OverflowError):
+        return validator.isinstance_python(value)
+    except OverflowError:
         return False
-    return True
 
+
+# Limits on the work for one answer
 
 _SECONDS = 0.5
 """CPU time for matching all of an answer's patterns for Python's `re`."""
@@ -426,7 +432,7 @@ class _Validation:
             )
         stdin, stdout = cast("IO[str]", self.child.stdin), cast("IO[str]", self.child.stdout)
         reply = ""
-        with contextlib.suppress(BrokenPipeError):
+        with suppress(BrokenPipeError):
             print(json.dumps([pattern, flags, text]), file=stdin, flush=True)
             reply = stdout.readline()
         if not reply:
