@@ -6,7 +6,7 @@ import logging
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, fields
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Literal
@@ -37,106 +37,8 @@ def kind_of_pod() -> Pod | None:
     return "app" if os.environ.get(ENDPOINT_PATTERN) else None
 
 
-@dataclass(frozen=True, kw_only=True)
-class Settings:
-    """All settings. `hitl.configure` explains them."""
-
-    store: str | None = None
-    endpoint: str | None = None
-    identity_header: str | None = None
-    notify: SecretStr | None = None
-    max_characters: int = 100_000
-    # Percent-encoding takes up to 12 bytes per character. So a text that is a bit too long still gets through, and
-    # people see the form with an error, not a bare error about the body.
-    max_body_bytes: int = 4 * 1024 * 1024
-    max_upload_bytes: int = 1024 * 1024 * 1024
-    progress: bool = True
-    open_browser: bool = True
-    fsync: bool = True
-    public_address: str | None = None
-    check_endpoint: bool = True
-    conditions: bool = True
-    image: str | None = None
-    cpu: str = "1"
-    memory: str = "512Mi"
-    min_replicas: int = 0
-    max_replicas: int = 1
-    service_account: str | None = None
-    retry_seconds: float = 300.0
-
-    @classmethod
-    def from_environment(cls, environment: Mapping[str, str] = os.environ) -> Settings:
-        """Reads the settings. Environment variables override `hitl.configure`."""
-        return _read(environment, _configured)
-
-    def __post_init__(self) -> None:
-        if self.min_replicas > self.max_replicas:
-            raise InvalidParameter(
-                f"{variable_of('min_replicas')} is {self.min_replicas} and {variable_of('max_replicas')} is "
-                f"{self.max_replicas}, but the minimum can't be above the maximum. Change one of them, in the "
-                "environment or in `hitl.configure`."
-            )
-
-
-_configured: Mapping[str, str] = {}
-"""What `hitl.configure` has set, as text."""
-
-
-def _read(environment: Mapping[str, str], configured: Mapping[str, str]) -> Settings:
-    values: dict[str, Any] = {}
-    for name, parse in _PARSERS.items():
-        # Mounted secrets often end with a line break.
-        if text := environment.get(variable_of(name), "").strip():
-            values[name] = parse(f"{variable_of(name)}=", text)
-        elif text := configured.get(name, "").strip():
-            values[name] = parse(f"hitl.configure: {name}=", text)
-    return Settings(**values)
-
-
-def variable_of(name: str) -> str:
-    return PREFIX + name.upper()
-
-
-def apply_configure(values: Mapping[str, object]) -> None:
-    """Implements `hitl.configure`. `None` leaves a setting as it is.
-
-    Raises:
-        InvalidParameter: A value is invalid. Then nothing changes.
-    """
-    global _configured
-    if not isinstance(values.get("notify"), str | None):
-        raise InvalidParameter(
-            "hitl.configure: `notify` isn't text. Pass Apprise URLs, separated by spaces. For a secret, add "
-            f'`flyte.Secret(..., as_env_var="{variable_of("notify")}")` to the `secrets=` of your tasks instead.'
-        )
-    configured = {**_configured, **{name: str(value) for name, value in values.items() if value is not None}}
-    _read({}, configured)
-    _configured = configured
-
-
-def reset_configure() -> None:
-    global _configured
-    _configured = {}
-
-
-def source_of(name: str, environment: Mapping[str, str] = os.environ) -> str:
-    """Where the value of a setting comes from: its environment variable, `configure` or `default`."""
-    if environment.get(variable_of(name), "").strip():
-        return variable_of(name)
-    return "configure" if _configured.get(name, "").strip() else "default"
-
-
-def default_local_store() -> str:
-    """The default store on a laptop: `~/.flyte/hitl`."""
-    return str(Path.home() / ".flyte" / "hitl")
-
-
 Parser = Callable[[str, str], Any]
 """Takes the start of an error message, which names the setting, and the text to parse."""
-
-
-def _text(where: str, text: str) -> str:
-    return text
 
 
 def _store(where: str, text: str) -> str:
@@ -149,19 +51,6 @@ def _matching(pattern: str, description: str, example: str) -> Parser:
         if re.fullmatch(pattern, text, re.ASCII) is None:
             raise InvalidParameter(f"{where}{short_repr(text)} is not {description}. Use a value such as {example}")
         return text
-
-    return parse
-
-
-def _integer(example: int, least: int = 1, most: int = 10**18) -> Parser:
-    def parse(where: str, text: str) -> int:
-        is_number = text.isascii() and text.isdigit() and len(text) <= 18
-        if not is_number or not least <= int(text) <= most:
-            bounds = "above zero" if least else f"from 0 to {most}"
-            raise InvalidParameter(
-                f"{where}{short_repr(text)} is not a whole number {bounds}. Use a value such as {example}."
-            )
-        return int(text)
 
     return parse
 
@@ -209,37 +98,130 @@ def _is_address(text: str) -> bool:
         return False
 
 
-_PARSERS: Mapping[str, Parser] = {
-    "store": _store,
-    "endpoint": parse_address,
-    "identity_header": _text,
-    "notify": lambda where, text: SecretStr(text),
-    "max_characters": _integer(Settings.max_characters),
-    "max_body_bytes": _integer(Settings.max_body_bytes),
-    "max_upload_bytes": _integer(Settings.max_upload_bytes),
-    "progress": _boolean,
-    "open_browser": _boolean,
-    "fsync": _boolean,
-    "public_address": parse_address,
-    "check_endpoint": _boolean,
-    "conditions": _boolean,
-    "image": _matching(r"\S+", "the URI of an image", "registry.example.org/flyte-hitl:3.0.0"),
-    "cpu": _matching(r"(?=.*[1-9])(\d{1,6}(\.\d{1,3})?|\d{1,9}m)", "a Kubernetes quantity", "`1` or `500m`"),
-    "memory": _matching(
-        r"(?=.*[1-9])\d{1,15}(\.\d{1,3})?([kMGT]|[KMGT]i)?", "a Kubernetes quantity", "`512Mi` or `1Gi`"
-    ),
-    "min_replicas": _integer(0, least=0, most=1000),
-    "max_replicas": _integer(Settings.max_replicas),
-    "service_account": _matching(
-        "[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?",
-        "the name of a Kubernetes service account, with lowercase letters, digits, hyphens and dots",
-        "hitl",
-    ),
-    "retry_seconds": _seconds,
-}
+_image = _matching(r"\S+", "the URI of an image", "registry.example.org/flyte-hitl:3.0.0")
+_cpu = _matching(r"(?=.*[1-9])(\d{1,6}(\.\d{1,3})?|\d{1,9}m)", "a Kubernetes quantity", "`1` or `500m`")
+_memory = _matching(r"(?=.*[1-9])\d{1,15}(\.\d{1,3})?([kMGT]|[KMGT]i)?", "a Kubernetes quantity", "`512Mi` or `1Gi`")
+_service_account = _matching(
+    "[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?",
+    "the name of a Kubernetes service account, with lowercase letters, digits, hyphens and dots",
+    "hitl",
+)
 
-VARIABLES = tuple(map(variable_of, _PARSERS))
-"""The names of all environment variables."""
+
+def _setting(default: object, parse: Parser) -> Any:
+    return field(default=default, metadata={"parse": parse})
+
+
+def _integer_setting(default: int, least: int = 1, most: int = 10**18) -> Any:
+    def parse(where: str, text: str) -> int:
+        is_number = text.isascii() and text.isdigit() and len(text) <= 18
+        if not is_number or not least <= int(text) <= most:
+            bounds = "above zero" if least else f"from 0 to {most}"
+            raise InvalidParameter(
+                f"{where}{short_repr(text)} is not a whole number {bounds}. Use a value such as {default}."
+            )
+        return int(text)
+
+    return _setting(default, parse)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settings:
+    """All settings. `hitl.configure` explains them."""
+
+    store: str | None = _setting(None, _store)
+    endpoint: str | None = _setting(None, parse_address)
+    identity_header: str | None = _setting(None, lambda where, text: text)
+    notify: SecretStr | None = _setting(None, lambda where, text: SecretStr(text))  # noqa: RUF009  # A field.
+    max_characters: int = _integer_setting(100_000)
+    # Percent-encoding takes up to 12 bytes per character. So a text that is a bit too long still gets through, and
+    # people see the form with an error, not a bare error about the body.
+    max_body_bytes: int = _integer_setting(4 * 1024 * 1024)
+    max_upload_bytes: int = _integer_setting(1024 * 1024 * 1024)
+    progress: bool = _setting(True, _boolean)
+    open_browser: bool = _setting(True, _boolean)
+    fsync: bool = _setting(True, _boolean)
+    public_address: str | None = _setting(None, parse_address)
+    check_endpoint: bool = _setting(True, _boolean)
+    conditions: bool = _setting(True, _boolean)
+    image: str | None = _setting(None, _image)
+    cpu: str = _setting("1", _cpu)
+    memory: str = _setting("512Mi", _memory)
+    min_replicas: int = _integer_setting(0, least=0, most=1000)
+    max_replicas: int = _integer_setting(1)
+    service_account: str | None = _setting(None, _service_account)
+    retry_seconds: float = _setting(300.0, _seconds)
+
+    @classmethod
+    def from_environment(cls, environment: Mapping[str, str] = os.environ) -> Settings:
+        """Reads the settings. Environment variables override `hitl.configure`."""
+        return _read(environment, _configured)
+
+    def __post_init__(self) -> None:
+        if self.min_replicas > self.max_replicas:
+            raise InvalidParameter(
+                f"{variable_of('min_replicas')} is {self.min_replicas} and {variable_of('max_replicas')} is "
+                f"{self.max_replicas}, but the minimum can't be above the maximum. Change one of them, in the "
+                "environment or in `hitl.configure`."
+            )
+
+
+_configured: Mapping[str, str] = {}
+"""What `hitl.configure` has set, as text."""
+
+
+def _read(environment: Mapping[str, str], configured: Mapping[str, str]) -> Settings:
+    values: dict[str, Any] = {}
+    for setting in fields(Settings):
+        name, parse = setting.name, setting.metadata["parse"]
+        # Mounted secrets often end with a line break.
+        if text := environment.get(variable_of(name), "").strip():
+            values[name] = parse(f"{variable_of(name)}=", text)
+        elif text := configured.get(name, "").strip():
+            values[name] = parse(f"hitl.configure: {name}=", text)
+    return Settings(**values)
+
+
+def variable_of(name: str) -> str:
+    return PREFIX + name.upper()
+
+
+VARIABLES = tuple(variable_of(setting.name) for setting in fields(Settings))
+
+
+def apply_configure(values: Mapping[str, object]) -> None:
+    """Implements `hitl.configure`. `None` leaves a setting as it is.
+
+    Raises:
+        InvalidParameter: A value is invalid. Then nothing changes.
+    """
+    global _configured
+    if not isinstance(values.get("notify"), str | None):
+        raise InvalidParameter(
+            "hitl.configure: `notify` isn't text. Pass Apprise URLs, separated by spaces. For a secret, add "
+            f'`flyte.Secret(..., as_env_var="{variable_of("notify")}")` to the `secrets=` of your tasks instead.'
+        )
+    configured = {**_configured, **{name: str(value) for name, value in values.items() if value is not None}}
+    _read({}, configured)
+    _configured = configured
+
+
+def reset_configure() -> None:
+    global _configured
+    _configured = {}
+
+
+def source_of(name: str, environment: Mapping[str, str] = os.environ) -> str:
+    """Where the value of a setting comes from: its environment variable, `configure` or `default`."""
+    if environment.get(variable_of(name), "").strip():
+        return variable_of(name)
+    return "configure" if _configured.get(name, "").strip() else "default"
+
+
+def default_local_store() -> str:
+    """The default store on a laptop: `~/.flyte/hitl`."""
+    return str(Path.home() / ".flyte" / "hitl")
+
 
 _KUBERNETES_VARIABLE = re.compile(r"_SERVICE_(HOST|PORT)(_\w+)?$|_PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?$")
 """Kubernetes sets these in all pods if there is a service called `flyte-hitl…`."""
