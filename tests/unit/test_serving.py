@@ -17,9 +17,8 @@ from flyte._internal.image_cache import ImageCache
 
 from flyteplugins.hitl._events.waiter import Retries
 from flyteplugins.hitl._flyte import context, serving
-from flyteplugins.hitl._flyte.endpoint import EndpointCheck
-from flyteplugins.hitl._flyte.env import app_environment, app_variables
-from flyteplugins.hitl._flyte.serving import Definition, FlyteApp, ServedApp, app_name, definition_of
+from flyteplugins.hitl._flyte.env import app_environment, app_name, app_variables
+from flyteplugins.hitl._flyte.serving import Definition, FlyteApp, ServedApp, definition_of
 from flyteplugins.hitl._settings import Settings
 from tests.support.flyte_backend import ACTIVE, DEPLOYING, FAILED, STOPPED, AppService, flyte_backend
 from tests.support.task_contexts import entered, task_context
@@ -54,10 +53,6 @@ def task(tmp_path: Path) -> Iterator[None]:
         yield
 
 
-async def _unknown_store() -> str:
-    raise AssertionError("No app answers, so there is no store to compare.")
-
-
 @pytest.fixture(autouse=True)
 def short_time_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shortens the waits for outdated reports and for temporary problems, which take minutes."""
@@ -66,7 +61,7 @@ def short_time_limits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def served_app() -> ServedApp:
-    return ServedApp(STORE, EndpointCheck(STORE, _unknown_store), Settings(), IMAGE, context.current_origin(None))
+    return ServedApp(STORE, "store ID", Settings())
 
 
 async def start_app() -> str:

@@ -24,7 +24,7 @@ def test_a_slow_reply_does_not_block(beginning: bytes) -> None:
         probed = asyncio.run(probe(endpoint, 0.5))
         assert time.monotonic() - began < 5
 
-    assert probed.who is ServerKind.NOBODY
+    assert probed.kind is ServerKind.NOBODY
     assert "no complete answer within 0.5 seconds" in probed.detail
 
 

@@ -7,7 +7,6 @@ import json
 import logging
 import math
 import ssl
-from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
@@ -27,9 +26,7 @@ logger = logging.getLogger("flyteplugins.hitl")
 _STORE = variable_of("store")
 _ENDPOINT = variable_of("endpoint")
 
-PROBE_SECONDS = 5.0
-"""Timeout for a response from an address."""
-
+_PROBE_SECONDS = 5.0
 _READY_SECONDS = 10.0
 """Timeout for an app that checks its store first."""
 
@@ -40,8 +37,6 @@ _TEMPORARY_ERRORS = (408, 425, 429, 500, 502, 503, 504)
 
 
 class ServerKind(Enum):
-    """The kind of server at an address."""
-
     OURS = "an app"
     SIGN_IN = "a sign-in page"
     OTHER = "something else"
@@ -53,7 +48,6 @@ class ProbeResult:
     """The result of probing an address.
 
     Attributes:
-        who: The kind of server that responded.
         detail: A description, if it isn't an app of this package.
         is_error: Whether the response is an HTTP error, such as from a gateway whose app is down.
         store: The ID of the app's store, as `Links.store_id` returns it; `None` if it isn't known.
@@ -62,7 +56,7 @@ class ProbeResult:
         redirects_to: The address of the app, if this address redirects there; otherwise empty.
     """
 
-    who: ServerKind
+    kind: ServerKind
     detail: str = ""
     is_error: bool = False
     store: str | None = None
@@ -71,7 +65,7 @@ class ProbeResult:
     redirects_to: str = ""
 
 
-async def probe(address: str, seconds: float = PROBE_SECONDS) -> ProbeResult:
+async def probe(address: str, seconds: float = _PROBE_SECONDS) -> ProbeResult:
     """Finds out what is running at an address. An app gets ten more seconds to check its store."""
     redirects_to = ""
     try:
@@ -81,7 +75,7 @@ async def probe(address: str, seconds: float = PROBE_SECONDS) -> ProbeResult:
         if redirects_to:
             reply = await _fetch(f"{redirects_to}{_HEALTH}", seconds)
     except (OSError, ValueError, httpx.HTTPError, httpx.InvalidURL) as error:
-        return ProbeResult(who=ServerKind.NOBODY, detail=_reason(error))
+        return ProbeResult(kind=ServerKind.NOBODY, detail=_reason(error))
     health = _json(reply)
     if reply.status_code != 200 or health.get("status") != "healthy" or not {"version", "instance"} <= set(health):
         return _other(reply)
@@ -94,13 +88,13 @@ async def _with_store(address: str) -> ProbeResult:
     try:
         reply = await _fetch(f"{address}/ready", _READY_SECONDS)
     except (OSError, ValueError, httpx.HTTPError) as error:
-        return ProbeResult(who=ServerKind.OURS, store_problem=f"It didn't say why ({_reason(error)}).")
+        return ProbeResult(kind=ServerKind.OURS, store_problem=f"It didn't say why ({_reason(error)}).")
     content = _json(reply)
     if reply.status_code == 200 and isinstance(content.get("store"), str):
-        return ProbeResult(who=ServerKind.OURS, store=content["store"])
+        return ProbeResult(kind=ServerKind.OURS, store=content["store"])
     if reply.status_code >= 500 and isinstance(content.get("detail"), str):
-        return ProbeResult(who=ServerKind.OURS, store_problem=content["detail"])
-    return ProbeResult(who=ServerKind.OURS)
+        return ProbeResult(kind=ServerKind.OURS, store_problem=content["detail"])
+    return ProbeResult(kind=ServerKind.OURS)
 
 
 async def is_script_app(port: int, links: Links) -> bool:
@@ -112,7 +106,7 @@ async def is_script_app(port: int, links: Links) -> bool:
     key = links.inbox_key(ALL_RUNS)
     query = urlencode({"scope": ALL_RUNS, "key": derive_key(key, STATE)})
     try:
-        reply = await _fetch(f"http://127.0.0.1:{port}/inbox/state?{query}", PROBE_SECONDS)
+        reply = await _fetch(f"http://127.0.0.1:{port}/inbox/state?{query}", _PROBE_SECONDS)
     except (OSError, ValueError, httpx.HTTPError):
         return False
     return _json(reply).get("proof") == proof_on_port(key, port)
@@ -153,11 +147,11 @@ def _other(reply: httpx.Response) -> ProbeResult:
         # Only the host: the rest may hold secrets.
         detail += f", which redirects to {clean_line(reply.next_request.url.host)[:_MAX_HOST]}"
     if status in _SIGN_IN:
-        return ProbeResult(who=ServerKind.SIGN_IN, detail=detail)
+        return ProbeResult(kind=ServerKind.SIGN_IN, detail=detail)
     if status in _TEMPORARY_ERRORS:
-        return ProbeResult(who=ServerKind.NOBODY, detail=detail, is_error=True)
+        return ProbeResult(kind=ServerKind.NOBODY, detail=detail, is_error=True)
     detail = f"{detail}, not from an app of this package"
-    return ProbeResult(who=ServerKind.OTHER, detail=detail, is_error=status >= 400)
+    return ProbeResult(kind=ServerKind.OTHER, detail=detail, is_error=status >= 400)
 
 
 def _json(reply: httpx.Response) -> dict[str, Any]:
@@ -174,60 +168,54 @@ def _reason(error: Exception) -> str:
     return _reason(cause) if isinstance(cause, Exception) else str(error) or type(error).__name__
 
 
-class EndpointCheck:
-    """Checks the app at the address that an operator has set."""
+async def check_endpoint(endpoint: str, store: str, store_id: str, *, was_found: bool) -> None:
+    """Makes sure that an app with this store answers at the address that an operator has set.
 
-    def __init__(self, store: str, store_id: Callable[[], Awaitable[str]]) -> None:
-        self._store = store
-        self._store_id = store_id
-
-    async def check(self, endpoint: str, *, was_found: bool) -> None:
-        """Makes sure that an app with this store answers at an address.
-
-        Args:
-            was_found: Whether an app answered there before. Then it may be down for now.
-        """
-        result = await probe(endpoint)
-        is_down = result.who is ServerKind.NOBODY or result.is_error or result.store_problem is not None
-        if was_found and is_down:
+    Args:
+        was_found: Whether an app answered there before. Then it may be down for now.
+    """
+    result = await probe(endpoint)
+    is_down = result.kind is ServerKind.NOBODY or result.is_error or result.store_problem is not None
+    if was_found and is_down:
+        logger.warning(
+            "The app at %s=%s can't show a form right now (%s). The workflow asks anyway. If this continues, "
+            "start the app, or correct the address.",
+            *(_ENDPOINT, endpoint, (result.store_problem or result.detail).rstrip(".")),
+        )
+    elif result.kind is ServerKind.OURS:
+        if result.redirects_to:
             logger.warning(
-                "The app at %s=%s can't show a form right now (%s). The workflow asks anyway. If this continues, "
-                "start the app, or correct the address.",
-                *(_ENDPOINT, endpoint, (result.store_problem or result.detail).rstrip(".")),
+                "%s=%s redirects to %s. Use that address instead, because programs that send answers don't follow "
+                "redirects.",
+                *(_ENDPOINT, endpoint, result.redirects_to),
             )
-        elif result.who is ServerKind.OURS:
-            if result.redirects_to:
-                logger.warning(
-                    "%s=%s redirects to %s. Use that address instead, because programs that send answers don't follow "
-                    "redirects.",
-                    *(_ENDPOINT, endpoint, result.redirects_to),
-                )
-            await self.check_store(result, f"The app at {_ENDPOINT}={endpoint}")
-        elif result.who is ServerKind.SIGN_IN:
-            logger.warning(
-                "There seems to be a sign-in page at %s=%s (%s), so the workflow can't check which store the app uses. "
-                "If people have to sign in there, set %s=false. If not, correct the address.",
-                *(_ENDPOINT, endpoint, result.detail, variable_of("check_endpoint")),
-            )
-        else:
-            raise AppUnavailable(
-                f"No app answers at {_ENDPOINT}={endpoint} ({result.detail}). Set it to an address where the "
-                "workflow can reach the app, such as https://hitl.example.org. Or remove the setting, and the workflow "
-                f"starts an app. If only people can reach the address, set {variable_of('check_endpoint')}=false.",
-                retry_for_seconds=math.inf if result.who is ServerKind.NOBODY else 0.0,
-            )
+        check_app_store(result, f"The app at {_ENDPOINT}={endpoint}", store, store_id)
+    elif result.kind is ServerKind.SIGN_IN:
+        logger.warning(
+            "There seems to be a sign-in page at %s=%s (%s), so the workflow can't check which store the app uses. "
+            "If people have to sign in there, set %s=false. If not, correct the address.",
+            *(_ENDPOINT, endpoint, result.detail, variable_of("check_endpoint")),
+        )
+    else:
+        raise AppUnavailable(
+            f"No app answers at {_ENDPOINT}={endpoint} ({result.detail}). Set it to an address where the "
+            "workflow can reach the app, such as https://hitl.example.org. Or remove the setting, and the workflow "
+            f"starts an app. If only people can reach the address, set {variable_of('check_endpoint')}=false.",
+            retry_for_seconds=math.inf if result.kind is ServerKind.NOBODY else 0.0,
+        )
 
-    async def check_store(self, result: ProbeResult, app: str) -> None:
-        """Makes sure that an app can use its store, and that it's the same as ours."""
-        store = without_secrets(self._store)
-        if result.store_problem is not None:
-            raise AppUnavailable(
-                f"{app} runs, but can't use its store: {result.store_problem} The workflow's store is {store} "
-                f"({_STORE}). Look for the reason in the app's log, and give its pods read and write access.",
-                retry_for_seconds=Settings.from_environment().retry_seconds,
-            )
-        if result.store is not None and result.store != await self._store_id():
-            raise AppUnavailable(
-                f"{app} uses a different store than this workflow ({store}), so it can't show its questions. Set "
-                f"{_STORE} to the same value for both."
-            )
+
+def check_app_store(result: ProbeResult, app: str, store: str, store_id: str) -> None:
+    """Makes sure that an app can use its store, and that it's the same as ours."""
+    store = without_secrets(store)
+    if result.store_problem is not None:
+        raise AppUnavailable(
+            f"{app} runs, but can't use its store: {result.store_problem} The workflow's store is {store} "
+            f"({_STORE}). Look for the reason in the app's log, and give its pods read and write access.",
+            retry_for_seconds=Settings.from_environment().retry_seconds,
+        )
+    if result.store is not None and result.store != store_id:
+        raise AppUnavailable(
+            f"{app} uses a different store than this workflow ({store}), so it can't show its questions. Set "
+            f"{_STORE} to the same value for both."
+        )

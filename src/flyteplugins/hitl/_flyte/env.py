@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import inspect
 import json
 import logging
@@ -127,6 +128,11 @@ _ADDRESSES = (
 # Flyte looks up the line that creates an environment. For that, `inspect` searches all modules, which would load those
 # that Flyte imports lazily, such as pandas. With this entry it doesn't search.
 inspect.modulesbyfile[__file__] = __name__
+
+
+def app_name(store: str) -> str:
+    """The name of a store's app. Each store has its own, so that no task takes it from another."""
+    return f"{APP_NAME}-{hashlib.sha256(store.encode()).hexdigest()[:8]}"
 
 
 def app_environment(

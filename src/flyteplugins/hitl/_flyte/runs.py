@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import os
 import time
@@ -114,13 +113,12 @@ async def _has_ended(run: Run) -> bool:
     from flyte.remote import RunDetails
     from flyteidl2.common import identifier_pb2
 
-    from .serving import call_on_flyte_loop
+    from .serving import call_flyte
 
     organization, project, domain, name = run
     identity = identifier_pb2.RunIdentifier(org=organization, project=project, domain=domain, name=name)
     try:
-        call = call_on_flyte_loop.aio(lambda: RunDetails.get_details.aio(identity))
-        details: RunDetails = await asyncio.wait_for(call, _CALL_SECONDS)
+        details: RunDetails = await call_flyte(lambda: RunDetails.get_details.aio(identity), _CALL_SECONDS)
     except Exception as error:
         logger.info("Can't ask Flyte whether the run %s has ended: %s", name, error)
         return False

@@ -34,8 +34,9 @@ from .._storage.objects import folder_at, without_secrets
 from .._storage.records import Origin
 from .._version import __version__
 from ..errors import AppUnavailable, HitlError, InvalidParameter
-from .endpoint import EndpointCheck, ServerKind, probe
-from .env import APP_NAME, VERSION_VARIABLE, app_environment, app_variables
+from .context import built_image, current_origin
+from .endpoint import ServerKind, check_app_store, probe
+from .env import APP_NAME, VERSION_VARIABLE, app_environment, app_name, app_variables
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -183,16 +184,16 @@ def _format_condition(condition: Any) -> str:
     return f"{name}: {message}" if message else name
 
 
-async def _call(call: Callable[[], Awaitable[Any]]) -> Any:
+async def call_flyte(call: Callable[[], Awaitable[Any]], seconds: float = _CALL_SECONDS) -> Any:
     """Calls Flyte's client, which raises `ConnectError`."""
     try:
-        return await asyncio.wait_for(call_on_flyte_loop.aio(call), _CALL_SECONDS)
+        return await asyncio.wait_for(_on_flyte_loop.aio(call), seconds)
     except asyncio.TimeoutError:
-        raise ConnectError(Code.DEADLINE_EXCEEDED, f"no answer within {_CALL_SECONDS:g} seconds") from None
+        raise ConnectError(Code.DEADLINE_EXCEEDED, f"no answer within {seconds:g} seconds") from None
 
 
 @syncify
-async def call_on_flyte_loop(call: Callable[[], Awaitable[Any]]) -> Any:
+async def _on_flyte_loop(call: Callable[[], Awaitable[Any]]) -> Any:
     try:
         return await call()
     except ConnectError as error:
@@ -205,7 +206,7 @@ async def _find(name: str, origin: Origin) -> FlyteApp | None:
     """Finds an app in the project and domain of a task."""
     project, domain = origin.project or None, origin.domain or None
     try:
-        found = await _call(lambda: flyte.remote.App.get.aio(name=name, project=project, domain=domain))
+        found = await call_flyte(lambda: flyte.remote.App.get.aio(name=name, project=project, domain=domain))
     except ConnectError as error:
         if error.code is Code.NOT_FOUND:
             return None
@@ -217,12 +218,12 @@ async def _create(definition: Definition) -> FlyteApp:
     """Creates an app. If two tasks do this at the same time, one call may fail."""
     # Flyte's own `App.create` replaces an app that another task has created.
     request = app_payload_pb2.CreateRequest(app=definition)
-    return FlyteApp((await _call(lambda: get_client().app_service.create(request))).app)
+    return FlyteApp((await call_flyte(lambda: get_client().app_service.create(request))).app)
 
 
 async def _update(definition: Definition) -> FlyteApp:
     reason = "A task is waiting for an answer and needs the app"
-    return FlyteApp((await _call(lambda: flyte.remote.App.update.aio(definition, reason=reason))).pb2)
+    return FlyteApp((await call_flyte(lambda: flyte.remote.App.update.aio(definition, reason=reason))).pb2)
 
 
 async def definition_of(environment: flyte.app.AppEnvironment, origin: Origin) -> Definition:
@@ -276,13 +277,13 @@ def _replacement_definition(found: FlyteApp, definition: Definition) -> Definiti
 class ServedApp:
     """The app that Flyte runs for one store, in the project and domain of the task that needs it."""
 
-    def __init__(self, store: str, check: EndpointCheck, settings: Settings, image: str | None, origin: Origin) -> None:
+    def __init__(self, store: str, store_id: str, settings: Settings) -> None:
         _check_store(store)
         self._store = store
-        self._check = check
+        self._store_id = store_id
         self._settings = settings
-        self._image = image
-        self._origin = origin
+        self._image = settings.image or built_image(APP_NAME)
+        self._origin = current_origin(None)
         self._address = ""
         self._started_at = -math.inf
         self._refused_for: FlyteApp | None = None
@@ -391,10 +392,12 @@ class ServedApp:
     async def _probe(self, app: FlyteApp) -> None:
         """Asks the app itself whether it can show forms. If the task can't reach it, people still may."""
         probes = await asyncio.gather(*(probe(address) for address in app.addresses))
-        ours = next((each for each in probes if each.who is ServerKind.OURS), None)
+        ours = next((each for each in probes if each.kind is ServerKind.OURS), None)
         if ours is not None:
-            await self._check.check_store(ours, f"The app {app.name}")
-        elif probes and all(each.who is ServerKind.NOBODY for each in probes) and any(each.is_error for each in probes):
+            check_app_store(ours, f"The app {app.name}", self._store, self._store_id)
+        elif (
+            probes and all(each.kind is ServerKind.NOBODY for each in probes) and any(each.is_error for each in probes)
+        ):
             detail = next(each.detail for each in probes if each.is_error)
             raise AppUnavailable(
                 f"Flyte says that the app {app.name} is active, but it only returns errors ({detail}). {_CHECK_LOG} If "
@@ -435,11 +438,6 @@ class ServedApp:
             f"it with `flyte deploy` and {_STORE}, or run it elsewhere and set {_ENDPOINT} to its address.",
             retry_for_seconds=math.inf if error.code in _TEMPORARY else 0.0,
         )
-
-
-def app_name(store: str) -> str:
-    """The name of a store's app. Each store has its own, so that no task takes it from another."""
-    return f"{APP_NAME}-{hashlib.sha256(store.encode()).hexdigest()[:8]}"
 
 
 def _check_store(store: str) -> None:

@@ -24,13 +24,14 @@ from .._events.process_lock import delete_process_lock, join_request, leave_requ
 from .._events.service import Service
 from .._events.waiter import CheckAnswer, Retries, Waiter
 from .._flyte import context
-from .._flyte.env import APP_NAME
+from .._flyte.env import app_name
 from .._flyte.runs import EndedRuns
 from .._forms.answer_spec import AnswerSpec
 from .._settings import Settings, check_names, default_local_store
 from .._storage.records import CheckedEndpoint, Endpoint, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import clean_line
+from ..app.embedded import EmbeddedApp
 from ..errors import AppUnavailable, HitlError
 from .notifications import Notifier
 from .terminal import format_outcome, format_question_for_log, print_message, terminal
@@ -38,9 +39,7 @@ from .terminal import format_outcome, format_question_for_log, print_message, te
 if TYPE_CHECKING:
     from flyte.models import ActionID
 
-    from .._flyte.endpoint import EndpointCheck
     from .._flyte.serving import ServedApp
-    from ..app.embedded import EmbeddedApp
     from .conditions import Conditions
 
 logger = logging.getLogger("flyteplugins.hitl")
@@ -205,20 +204,7 @@ class ProcessRuntime(Runtime):
         self._inboxes: set[str] = set()
         atexit.register(self._end)
 
-    async def endpoint(self, run: str, is_answered: Callable[[], Awaitable[bool]]) -> str:
-        """Finds the operator's app or the one on the cluster, or starts one in this process."""
-        with self._lock:
-            once = self._endpoints[run]
-        try:
-            return await once.get(lambda: self._find_endpoint(run))
-        except AppUnavailable as error:
-            if not await is_answered():
-                raise
-            logger.warning("This question is already answered, so the workflow continues without an app. %s", error)
-            from .._flyte.serving import app_name
-
-            address = await self._last_endpoint(self._settings.endpoint or app_name(self._url))
-            return self._settings.public_address or address or ""
+    # Showing questions and waiting
 
     async def announce(
         self, holder: object, link: FormLink, answer: AnswerSpec[Any], response: Response | None
@@ -306,33 +292,48 @@ class ProcessRuntime(Runtime):
         await self._ended_runs.close(requests)
         await self.service.markers.write_missing()
 
+    # Finding an app
+
+    async def endpoint(self, run: str, is_answered: Callable[[], Awaitable[bool]]) -> str:
+        """Finds the operator's app or the one on the cluster, or starts one in this process."""
+        with self._lock:
+            once = self._endpoints[run]
+        try:
+            return await once.get(lambda: self._find_endpoint(run))
+        except AppUnavailable as error:
+            if not await is_answered():
+                raise
+            logger.warning("This question is already answered, so the workflow continues without an app. %s", error)
+            address = await last_endpoint(self.service.store, self._settings.endpoint or app_name(self._url))
+            return self._settings.public_address or address or ""
+
     async def _find_endpoint(self, run: str) -> str:
         # Fail before starting an app if the store can't be used.
-        await self.service.links()
+        store_id = (await self.service.links()).store_id()
         endpoint = self._settings.endpoint
         if endpoint is not None:
             if self._settings.check_endpoint:
-                await self._checked.get(lambda: self._check(endpoint))
+                await self._checked.get(lambda: self._check(endpoint, store_id))
             return self._settings.public_address or endpoint
-        return await (self._cluster_endpoint() if context.is_remote() else self._embedded_endpoint(run))
+        return await (self._cluster_endpoint(store_id) if context.is_remote() else self._embedded_endpoint(run))
 
-    async def _check(self, endpoint: str) -> None:
+    async def _check(self, endpoint: str, store_id: str) -> None:
         """Checks the operator's app once per process. Another program may be running at its address."""
-        last = await self._last_endpoint(endpoint)
-        await self._endpoint_check().check(endpoint, was_found=last is not None)
+        from .._flyte.endpoint import check_endpoint
+
+        last = await last_endpoint(self.service.store, endpoint)
+        await check_endpoint(endpoint, self._url, store_id, was_found=last is not None)
         await self._remember(endpoint, endpoint, last)
 
-    async def _cluster_endpoint(self) -> str:
+    async def _cluster_endpoint(self, store_id: str) -> str:
         """Returns the address of the app on the cluster, or its last known address if Flyte is unavailable."""
         # Imported here because Flyte's client loads slowly, and laptops don't need it.
-        from .._flyte.serving import ServedApp, app_name
+        from .._flyte.serving import ServedApp
 
         if self._served_app is None:
-            image = self._settings.image or context.built_image(APP_NAME)
-            origin = context.current_origin(None)
-            self._served_app = ServedApp(self._url, self._endpoint_check(), self._settings, image, origin)
+            self._served_app = ServedApp(self._url, store_id, self._settings)
         name = app_name(self._url)
-        last = await self._last_endpoint(name)
+        last = await last_endpoint(self.service.store, name)
         try:
             address = await self._served_app.address()
         except AppUnavailable as error:
@@ -343,23 +344,10 @@ class ProcessRuntime(Runtime):
         await self._remember(name, address, last)
         return address
 
-    def _endpoint_check(self) -> EndpointCheck:
-        from .._flyte.endpoint import EndpointCheck
-
-        async def store_id() -> str:
-            return (await self.service.links()).store_id()
-
-        return EndpointCheck(self._url, store_id)
-
-    async def _last_endpoint(self, app: str) -> str | None:
-        """Returns the last known address of an app, by its configured address or its name."""
-        last = await self.service.store.read(checked_endpoint_path(app), CheckedEndpoint)
-        return None if last is None else last.address
-
     async def _remember(self, app: str, address: str, last: str | None) -> None:
         if address != last:
             record = CheckedEndpoint(nonce=new_nonce(), address=address, checked_at=self.service.clock.now())
-            await self.service.store.overwrite(checked_endpoint_path(app), record)
+            await self.service.store.overwrite(_checked_endpoint_path(app), record)
 
     async def _embedded_endpoint(self, run: str) -> str:
         path = endpoint_path(run)
@@ -372,12 +360,12 @@ class ProcessRuntime(Runtime):
         return app.endpoint
 
     def _embedded_app(self, preferred_port: int | None) -> EmbeddedApp:
-        from ..app.embedded import EmbeddedApp
-
         with self._lock:
             if self._app is None:
                 self._app = EmbeddedApp(self.service, self._settings, preferred_port)
             return self._app
+
+    # Exiting
 
     def _end(self) -> None:
         if os.getpid() != self._process:
@@ -403,8 +391,13 @@ def _end_by_sigint_after_ctrl_c() -> None:
             exec("raise KeyboardInterrupt")  # noqa: S102
 
 
-def checked_endpoint_path(app: str) -> str:
-    """The path of the record with the last known address of an app."""
+async def last_endpoint(store: Store, app: str) -> str | None:
+    """Returns the last known address of an app, by its configured address or its name."""
+    last = await store.read(_checked_endpoint_path(app), CheckedEndpoint)
+    return None if last is None else last.address
+
+
+def _checked_endpoint_path(app: str) -> str:
     return f"endpoints/checked-{hashlib.sha256(app.encode()).hexdigest()[:26]}.json"
 
 

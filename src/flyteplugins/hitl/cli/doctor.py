@@ -188,10 +188,10 @@ class _Doctor:
             detail = "No address is set, and no script on this machine runs an app for this store."
             return Finding("skipped", detail)
         self._app = app = await probe(address)
-        who = app.who.value.capitalize()
-        if app.who is ServerKind.OURS:
+        who = app.kind.value.capitalize()
+        if app.kind is ServerKind.OURS:
             return Finding("ok", address)
-        if app.who is ServerKind.SIGN_IN:
+        if app.kind is ServerKind.SIGN_IN:
             detail = f"{who} answers at {address}. The app may be behind it."
             return Finding("warning", detail, "Pass the app's internal address with --endpoint.")
         fix = f"Start the app with `flyte hitl serve`, or check {self._address_source}."

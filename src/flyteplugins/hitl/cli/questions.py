@@ -28,14 +28,15 @@ from .._events.inbox import OpenRequests, deliveries_of, open_requests
 from .._events.links import ALL_RUNS, FormLink, Links
 from .._events.service import Service, successor_of
 from .._flyte.endpoint import is_script_app
+from .._flyte.env import app_name
 from .._flyte.runs import EndedRuns
 from .._forms.form import Form
 from .._settings import parse_address
-from .._storage.records import CheckedEndpoint, Delivery, Endpoint, Request, Response, path_by_origin, status_of
+from .._storage.records import Delivery, Endpoint, Request, Response, path_by_origin, status_of
 from .._storage.store import Store
 from .._text import clean, clean_line, quoted
 from .._types import Status
-from .._workflow.runtime import checked_endpoint_path, endpoint_path
+from .._workflow.runtime import endpoint_path, last_endpoint
 from .._workflow.terminal import format_call, why_not_shown
 from ..errors import HitlError, InvalidParameter, RequestNotFound, StoreUnavailable
 from .session import ExitCode, Session, Terminal, command
@@ -354,7 +355,7 @@ async def _app_address(session: Session, runs: Sequence[str], endpoint: str | No
     links = await session.service.links()
     for run in dict.fromkeys(runs):
         address = address or await script_app(session.service.store, endpoint_path(run), links)
-    address = address or await _cluster_app(session.service.store)
+    address = address or await last_endpoint(session.service.store, app_name(session.service.store.url))
     if address is None:
         raise HitlError(
             "No running app was found. Start one with "
@@ -362,15 +363,6 @@ async def _app_address(session: Session, runs: Sequence[str], endpoint: str | No
             "--endpoint or FLYTE_HITL_ENDPOINT. Or answer here with `flyte hitl answer`."
         )
     return address
-
-
-async def _cluster_app(store: Store) -> str | None:
-    """The address of the app that tasks on a cluster have started for this store."""
-    # Imported here because Flyte's client loads slowly.
-    from .._flyte.serving import app_name
-
-    record = await store.read(checked_endpoint_path(app_name(store.url)), CheckedEndpoint)
-    return None if record is None else record.address
 
 
 async def script_app(store: Store, path: str, links: Links) -> str | None:
