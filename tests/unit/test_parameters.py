@@ -9,80 +9,64 @@ from typing import Any
 
 import pytest
 
-from flyteplugins.hitl._workflow.requests import (
-    MAX_NAME_CHARACTERS,
-    MAX_PROMPT_CHARACTERS,
-    validate_callback,
-    validate_interval,
-    validate_key,
-    validate_name,
-    validate_prompt,
-    validate_scope,
-    validate_timeout,
-)
+import flyteplugins.hitl as hitl
+from flyteplugins.hitl._workflow.requests import validate_callback
 from flyteplugins.hitl.errors import InvalidParameter
 
-CHECKS: dict[str, Callable[[Any], object]] = {
-    "name": validate_name,
-    "prompt": validate_prompt,
-    "scope": validate_scope,
-    "timeout_seconds": validate_timeout,
-    "poll_interval_seconds": validate_interval,
-    "idempotency_key": validate_key,
-    "validate": lambda value: validate_callback("validate", value, "the answer"),
-}
+PARAMETERS = ("name", "prompt", "scope", "timeout_seconds", "poll_interval_seconds", "idempotency_key", "validate")
+
+
+def ask(**parameters: Any) -> hitl.Event[Any]:
+    name = parameters.pop("name", "deploy")
+    with hitl.testing.answers({"*": True}):
+        return hitl.new_event(name, bool, **parameters)
 
 
 @pytest.mark.parametrize(
     ("parameter", "value"),
-    [(parameter, value) for parameter in CHECKS for value in (b"bytes", [], {}, object(), True, 1j)],
+    [(parameter, value) for parameter in PARAMETERS for value in (b"bytes", [], {}, object(), True, 1j)],
 )
 def test_the_wrong_type_is_an_error(parameter: str, value: object) -> None:
     with pytest.raises(InvalidParameter, match=f"^`{parameter}="):
-        CHECKS[parameter](value)
+        ask(**{parameter: value})
 
 
 @pytest.mark.parametrize("name", ["", " "])
 def test_a_blank_name_is_an_error(name: str) -> None:
     with pytest.raises(InvalidParameter, match=r"`name` is empty.*such as"):
-        validate_name(name)
+        ask(name=name)
 
 
-@pytest.mark.parametrize(
-    ("check", "limit"),
-    [
-        (validate_name, MAX_NAME_CHARACTERS),
-        (validate_prompt, MAX_PROMPT_CHARACTERS),
-        (validate_key, MAX_NAME_CHARACTERS),
-    ],
-)
-def test_text_has_a_maximum_length(check: Callable[[object], object], limit: int) -> None:
-    assert check("x" * limit) == "x" * limit
+@pytest.mark.parametrize(("parameter", "limit"), [("name", 200), ("prompt", 50_000), ("idempotency_key", 200)])
+def test_text_has_a_maximum_length(parameter: str, limit: int) -> None:
+    ask(**{parameter: "x" * limit})
     with pytest.raises(InvalidParameter, match=f"has {limit + 1:,} characters. The limit is {limit:,}"):
-        check("x" * (limit + 1))
+        ask(**{parameter: "x" * (limit + 1)})
 
 
 @pytest.mark.parametrize("parameter", ["name", "prompt", "idempotency_key"])
 @pytest.mark.parametrize("text", ["\ud800"])
 def test_invalid_unicode_is_an_error_with_its_position(parameter: str, text: str) -> None:
     with pytest.raises(InvalidParameter, match=f"`{parameter}` contains half .* position {len(text) - 1}"):
-        CHECKS[parameter](text)
+        ask(**{parameter: text})
 
 
 @pytest.mark.parametrize("scope", ["global", None])
 def test_only_the_run_scope_is_supported(scope: object) -> None:
     with pytest.raises(InvalidParameter, match=r'`scope=.*Write `scope="run"`'):
-        validate_scope(scope)
+        ask(scope=scope)
 
 
 @pytest.mark.parametrize(
     ("given_time", "seconds"),
     [(3600, 3600.0), (timedelta(minutes=2), 120.0)],
 )
-@pytest.mark.parametrize("check", [validate_timeout, validate_interval])
-def test_times_are_seconds_or_timedeltas(check: Callable[[object], float], given_time: object, seconds: float) -> None:
-    assert check(given_time) == seconds
-    assert type(check(given_time)) is float
+def test_times_are_seconds_or_timedeltas(given_time: object, seconds: float) -> None:
+    event = ask(timeout_seconds=given_time, poll_interval_seconds=given_time)
+
+    assert event.deadline == event.response().asked_at + timedelta(seconds=seconds)
+    assert event.poll_interval_seconds == seconds
+    assert type(event.poll_interval_seconds) is float
 
 
 @pytest.mark.parametrize(
@@ -93,14 +77,13 @@ def test_times_are_seconds_or_timedeltas(check: Callable[[object], float], given
 @pytest.mark.parametrize("parameter", ["timeout_seconds", "poll_interval_seconds"])
 def test_an_impossible_time_is_an_error(parameter: str, given_time: object) -> None:
     with pytest.raises(InvalidParameter, match=f"`{parameter}=.*Pass seconds above zero"):
-        CHECKS[parameter](given_time)
+        ask(**{parameter: given_time})
 
 
 def test_an_idempotency_key_is_optional_but_not_empty() -> None:
-    assert validate_key(None) is None
-    assert validate_key("order-17") == "order-17"
+    ask(idempotency_key=None)
     with pytest.raises(InvalidParameter, match="`idempotency_key` is empty"):
-        validate_key("")
+        ask(idempotency_key="")
 
 
 class CalledAsync:

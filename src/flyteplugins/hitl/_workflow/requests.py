@@ -24,7 +24,7 @@ from .._concurrency import Slots, background, check_obstore, in_daemon_thread, i
 from .._content import store_attachments
 from .._events.answers import Validate, run_validator
 from .._events.history import RequestHistory
-from .._events.links import FormLink, Links
+from .._events.links import FormLink
 from .._events.reviews import changed_suggestions, chunk_refs, split_items
 from .._events.service import Service
 from .._events.uploads import store_table
@@ -192,7 +192,8 @@ def _event_closed(request: Request, response: Response) -> EventClosed:
 
 async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None, **options: Any) -> Event[Any]:
     """Implements `new_event`. `create_event` has the other parameters."""
-    validate_scope(scope)
+    if scope != "run":
+        raise InvalidParameter(f'`scope={short_repr(scope)}` is not supported. Write `scope="run"`, or leave it out.')
     settings = Settings.from_environment()
     answer: AnswerSpec[Any]
     if is_frame_type(data_type):
@@ -202,8 +203,7 @@ async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None
     # The user's own types may block or call Flyte, so they can't run on this loop. It may be Flyte's.
     if initial is not UNSET:
         answer = await in_daemon_thread(_with_initial, answer, initial, settings)
-    stored = None if answer.initial is None else Initial(value=answer.initial.json)
-    return await create_event(answer, initial=stored, **options)
+    return await create_event(answer, **options)
 
 
 async def create_event(
@@ -220,24 +220,26 @@ async def create_event(
     notify: object,
     remind_after: object,
     on_asked: object,
-    initial: Initial | None = None,
     review: Review | None = None,
     items: Sequence[Items] = (),
     origin: Origin | None = None,
 ) -> Event[Any]:
     """Creates a request, or finds it if it was created before. Retries during outages."""
     check, key = validate_callback("validate", validate, "the answer"), validate_key(idempotency_key)
-    addresses, reminder = parse_addresses(notify), validate_reminder(remind_after)
+    addresses = parse_addresses(notify)
     callback = validate_callback("on_asked", on_asked, "the event")
-    timeout, interval = validate_timeout(timeout_seconds), validate_interval(poll_interval_seconds)
+    interval = _validate_seconds("poll_interval_seconds", poll_interval_seconds)
+    reminder = None if remind_after is None else _validate_seconds("remind_after", remind_after)
+    timeout = None if timeout_seconds is None else _validate_seconds("timeout_seconds", timeout_seconds)
     if on_timeout is not UNSET:
         answer = await in_daemon_thread(answer.with_fallback, on_timeout)
     question = Question(
-        name=validate_name(name),
-        prompt=validate_prompt(prompt),
+        name=_validate_name(name),
+        prompt=_validate_text("prompt", prompt, MAX_PROMPT_CHARACTERS),
         data_type=answer.name,
         answer_schema=answer.schema,
-        initial=initial,
+        # The suggestions of a review are stored with its items.
+        initial=None if answer.initial is None or review is not None else Initial(value=answer.initial.json),
         on_timeout=None if answer.on_timeout is None else Fallback(value=answer.on_timeout.json),
         is_validated=check is not None or answer.needs_workflow,
         review=review,
@@ -265,8 +267,8 @@ async def create_event(
     # A script may run for months and ask with one key after another, so it looks up each of them.
     earlier = attempt.earlier if origin.run != context.SCRIPT or context.is_in_task() else RequestHistory()
 
-    async def create() -> tuple[Request, Response | None, Links]:
-        request, response = await runtime.service.ask(
+    async def create() -> tuple[Request, Response | None]:
+        return await runtime.service.ask(
             question,
             origin=origin,
             task=context.task_name(),
@@ -278,10 +280,10 @@ async def create_event(
             earlier=earlier,
             on_cancel=runtime.abandon,
         )
-        return request, response, await runtime.service.links()
 
+    links = await retry(runtime.service.links)
     async with nullcontext() if key is None else _asking.acquire((origin, key)):
-        request, response, links = await retry(create)
+        request, response = await retry(create)
     link = FormLink(
         request=request,
         endpoint=endpoint,
@@ -325,40 +327,19 @@ def _with_initial(answer: AnswerSpec[Any], initial: object, settings: Settings) 
     return filled
 
 
+# Parameters
+
 MAX_NAME_CHARACTERS = 200
 
 MAX_PROMPT_CHARACTERS = 50_000
 """About twenty pages, which take up to a tenth of a second to render. Longer text belongs in a file."""
 
 
-def validate_name(name: object) -> str:
+def _validate_name(name: object) -> str:
     text = _validate_text("name", name, MAX_NAME_CHARACTERS)
     if not text.strip():
         raise InvalidParameter("`name` is empty. Give the event a descriptive name, such as `review_decision`.")
     return text
-
-
-def validate_prompt(prompt: object) -> str:
-    return _validate_text("prompt", prompt, MAX_PROMPT_CHARACTERS)
-
-
-def validate_scope(scope: object) -> None:
-    if scope != "run":
-        raise InvalidParameter(f'`scope={short_repr(scope)}` is not supported. Write `scope="run"`, or leave it out.')
-
-
-def validate_timeout(timeout: object) -> float | None:
-    if timeout is None:
-        return None
-    return _validate_seconds("timeout_seconds", timeout, "Pass seconds above zero, a timedelta, or None for no limit.")
-
-
-def validate_interval(interval: object) -> float:
-    return _validate_seconds("poll_interval_seconds", interval, "Pass seconds above zero, or a timedelta.")
-
-
-def validate_reminder(delay: object) -> float | None:
-    return None if delay is None else _validate_seconds("remind_after", delay, "Pass seconds or a timedelta.")
 
 
 def validate_key(key: object) -> str | None:
@@ -405,7 +386,9 @@ def _validate_text(parameter: str, value: object, limit: int) -> str:
     return value
 
 
-def _validate_seconds(parameter: str, value: object, fix: str) -> float:
+def _validate_seconds(parameter: str, value: object) -> float:
+    others = "a timedelta, or None for no limit" if parameter == "timeout_seconds" else "or a timedelta"
+    fix = f"Pass seconds above zero, {others}."
     if isinstance(value, bool) or not isinstance(value, (int, float, timedelta)):
         raise InvalidParameter(f"`{parameter}={short_repr(value)}` is {type_of(value)}. {fix}")
     try:
@@ -418,6 +401,8 @@ def _validate_seconds(parameter: str, value: object, fix: str) -> float:
         )
     return seconds
 
+
+# Reviews
 
 MAX_ITEMS = 10_000
 """More than a person can review in a day."""

@@ -19,7 +19,7 @@ from .._concurrency import in_daemon_thread
 from .._flyte import context
 from .._forms.tool_arguments import Parameters, strings_in, to_stable_json
 from .._forms.validation import ROOT, label_from_name
-from .._storage.records import CallResult, CallStart, DecidedBy, Initial, Record, RecordT, canonical_json
+from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
 from .._text import invisible_characters
 from .._types import Status
@@ -188,7 +188,7 @@ class ToolCall:
             on_timeout={"approved": options["on_timeout"] is True and not self._may_have_run},
             idempotency_key=self._links.call_id(f"{self._id} {self._content} {number}"),
         )
-        return await create_event(spec, initial=Initial(value=initial), origin=self._origin, **options)
+        return await create_event(spec, origin=self._origin, **options)
 
     async def _wait(self, event: Event[Any]) -> tuple[DecidedBy, dict[str, Any]]:
         """Waits for the approval, and applies it. Returns who approved, and the edited arguments as in the form."""
