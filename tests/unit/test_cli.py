@@ -22,7 +22,7 @@ from flyteplugins.hitl._storage.records import Request
 from flyteplugins.hitl.cli import hitl as group
 from flyteplugins.hitl.cli.answer import FormPrompter
 from flyteplugins.hitl.cli.questions import first_line, format_duration
-from flyteplugins.hitl.cli.session import ExitCode, Terminal, exit_code_of
+from flyteplugins.hitl.cli.session import ExitCode, Output, exit_code_of
 from tests.support.scripts import REPOSITORY
 from tests.unit.questions import make_request
 
@@ -143,7 +143,7 @@ class Box:
 def prompt(request: Request, typed: Sequence[str]) -> tuple[Any, str]:
     """Types one line after the other, and returns the answer and the comment."""
     with CliRunner().isolation(input="".join(f"{line}\n" for line in typed)):
-        prompter = FormPrompter(Terminal(as_json=False), request, None)
+        prompter = FormPrompter(Output(as_json=False), request, None)
         prompter.prompt()
     return Form(request.question.answer_schema).parse_form(prompter.entries), prompter.comment or ""
 

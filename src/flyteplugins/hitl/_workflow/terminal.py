@@ -463,10 +463,7 @@ def format_outcome(request: Request, response: Response, now: datetime, *, is_ea
         is_earlier: Whether it ended before this process asked.
     """
     name, at = f"“{clean_line(request.question.name)}”", _format_time(response.responded_at, now)
-    value = ""
-    if response.has_value(request):
-        answer = Form(request.question.answer_schema).format(response.value).inline()
-        value = clean_line(answer, _MAX_ANSWER_CHARACTERS) or "an empty text"
+    value = (short_answer(request, response) or "an empty text") if response.has_value(request) else ""
     if response.status == "completed":
         by = f"{clean_line(response.responder)}, {at}" if response.responder else at
         before = " before. Using the earlier answer" if is_earlier else ""
@@ -476,6 +473,13 @@ def format_outcome(request: Request, response: Response, now: datetime, *, is_ea
     reason = f": {clean_line(response.comment)}" if response.comment else "."
     ending = "canceled" if response.status == "cancelled" else "replaced"
     return f"{name} was {ending}{reason}"
+
+
+def short_answer(request: Request, outcome: Response) -> str:
+    """The answer on one line, or an empty string if there is none."""
+    if not outcome.has_value(request):
+        return ""
+    return clean_line(Form(request.question.answer_schema).format(outcome.value).inline(), _MAX_ANSWER_CHARACTERS)
 
 
 def _format_time(moment: datetime, now: datetime) -> str:

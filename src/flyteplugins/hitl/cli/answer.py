@@ -7,7 +7,7 @@ import sys
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import rich_click as click
 
@@ -23,18 +23,10 @@ from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
 from .._storage.records import Request, Response
 from .._text import clean_line
 from .._types import Channel
-from .._workflow.terminal import has_numbers, key_of, parse_text, quote_call, why_not_shown
+from .._workflow.terminal import has_numbers, key_of, parse_text, quote_call, short_answer, why_not_shown
 from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed
-from .questions import (
-    check_as_json,
-    describe_outcome,
-    find_request,
-    format_local,
-    outcome_as_json,
-    request_id_argument,
-    short_answer,
-)
-from .session import Session, Terminal, command
+from .questions import check_as_json, describe_outcome, find_request, format_local, outcome_as_json, request_id_argument
+from .session import Output, Session, command
 
 _CHECK_INTERVAL_SECONDS = 0.5
 _CHUNK_BYTES = 1024 * 1024
@@ -73,7 +65,7 @@ async def answer(
     comment: str | None,
     wait: bool,
     idempotency_key: str | None,
-) -> int:
+) -> None:
     """Answer a question.
 
     ID can be the question's ID, the first or last letters of it, a link to the form, or the name of an open question.
@@ -84,7 +76,7 @@ async def answer(
     if value is not None and value_json is not None:
         raise InvalidParameter("Use either VALUE or --value-json, not both.")
     text = value_json if value is None else value
-    if text is None and not files and not session.terminal.is_interactive:
+    if text is None and not files and not session.output.is_interactive:
         raise InvalidParameter(
             "The answer is missing, and there is no terminal to ask for it. Add a VALUE, use --value-json, or use `-` "
             "to read the answer from standard input."
@@ -109,34 +101,34 @@ async def answer(
             submission = replace(submission, value=await _add_files(session, request, submission.value, files))
         return await _send(session, request, submission, wait=wait)
     except RequestClosed as error:
-        return _fail_closed(session, request, error)
+        _fail_closed(session, request, error)
 
 
 @command("cancel", "flyte hitl cancel deploy_model --reason 'Not needed anymore'")
 @request_id_argument
 @click.option("--reason", metavar="TEXT", default="", help="Reason to show to people who open the form.")
-async def cancel(session: Session, request_id: str, reason: str) -> int:
+async def cancel(session: Session, request_id: str, reason: str) -> None:
     """Cancel a question."""
     request = await find_request(session, request_id)
     outcome = await session.service.settle(request)
     if outcome is not None:
-        return _fail_closed(session, request, cannot_cancel_error(request, outcome))
+        _fail_closed(session, request, cannot_cancel_error(request, outcome))
     responder = local_responder()
     outcome = await session.service.cancel(request, reason, channel=Channel.CLI, responder=responder)
     if outcome.status != "cancelled":  # Someone has just answered.
-        return _fail_closed(session, request, cannot_cancel_error(request, outcome))
+        _fail_closed(session, request, cannot_cancel_error(request, outcome))
     content = {"request_id": request.request_id, "outcome": outcome_as_json(request, outcome)}
-    return session.terminal.result(content, f"Canceled “{clean_line(request.question.name)}”.")
+    session.output.result(content, f"Canceled “{clean_line(request.question.name)}”.")
 
 
-def _fail_closed(session: Session, request: Request, error: RequestClosed) -> int:
+def _fail_closed(session: Session, request: Request, error: RequestClosed) -> NoReturn:
     outcome = error.response
     if outcome is None:
-        return session.terminal.fail(error)
+        session.output.fail(error)
     value = short_answer(request, outcome)
     # If there is an answer, the error already says who gave it.
     text = f"Answer: {value}" if value else describe_outcome(request, outcome)
-    return session.terminal.fail(error, outcome_as_json(request, outcome), text)
+    session.output.fail(error, outcome_as_json(request, outcome), text)
 
 
 def _parse_json(text: str) -> object:
@@ -148,10 +140,10 @@ def _parse_json(text: str) -> object:
 
 async def _prompt_and_send(
     session: Session, request: Request, submission: Submission, comment: str | None, *, wait: bool
-) -> int:
+) -> None:
     """Prompts until the answer is valid."""
     await session.service.check_open(request)
-    prompter = FormPrompter(session.terminal, request, comment)
+    prompter = FormPrompter(session.output, request, comment)
     errors: Sequence[FieldError] = ()
     while True:
         prompter.prompt(errors)
@@ -162,7 +154,7 @@ async def _prompt_and_send(
             errors = error.errors
 
 
-async def _send(session: Session, request: Request, submission: Submission, *, wait: bool) -> int:
+async def _send(session: Session, request: Request, submission: Submission, *, wait: bool) -> None:
     credentials = Credentials(token=(await session.service.links()).token(request.request_id))
     result = await session.service.answer(request, credentials, submission)
     if isinstance(result, Check) and wait:
@@ -171,12 +163,13 @@ async def _send(session: Session, request: Request, submission: Submission, *, w
         if result.errors:
             # The workflow has already rejected this answer, which was sent earlier with the same idempotency key.
             raise InvalidAnswer(*result.errors)
-        return session.terminal.result(
+        session.output.result(
             {"request_id": request.request_id, "outcome": None, "check": check_as_json(result)},
             "Answer saved. The workflow checks it before accepting it. To see the result, run "
             f"`flyte hitl show {request.request_id}`. To wait for it, use --wait.",
         )
-    return session.terminal.result(
+        return
+    session.output.result(
         {"request_id": request.request_id, "outcome": outcome_as_json(request, result)},
         f"Answer accepted: {short_answer(request, result) or '(empty)'}",
     )
@@ -185,7 +178,7 @@ async def _send(session: Session, request: Request, submission: Submission, *, w
 async def _wait_for_check(session: Session, request: Request, check: Check) -> Response:
     """Waits until the workflow has accepted an answer. Raises `InvalidAnswer` if it is rejected."""
     pending_answers = session.service.pending_answers(request)
-    session.terminal.note("Answer saved. Waiting for the workflow to check it.")
+    session.output.note("Answer saved. Waiting for the workflow to check it.")
     while True:
         outcome = await session.service.settle(request)
         if outcome is not None:
@@ -257,24 +250,24 @@ def _browser_only(what: str) -> InvalidParameter:
 
 
 class FormPrompter:
-    def __init__(self, terminal: Terminal, request: Request, comment: str | None) -> None:
+    def __init__(self, output: Output, request: Request, comment: str | None) -> None:
         question = request.question
         if question.review is not None:
             raise _browser_only("A review")
         if why := why_not_shown(question):
             raise InvalidParameter(f"{why} Use the form (`flyte hitl open`), or pass `no` to decline it.")
-        self._terminal = terminal
+        self._output = output
         self._form = Form(question.answer_schema)
         self.entries = self._form.blank() if question.initial is None else self._form.fill(question.initial.value)
         self.comment = comment
         prompt = "\n".join(f"  {line}".rstrip() for line in question.prompt.splitlines())
-        terminal.note(f"{clean_line(question.name)}\n\n{prompt}\n")
+        output.note(f"{clean_line(question.name)}\n\n{prompt}\n")
         if self._form.kind == "tool_call":
-            terminal.note(f"{quote_call(self._form)}\n")  # The prompts put each argument on one line.
+            output.note(f"{quote_call(self._form)}\n")  # The prompts put each argument on one line.
         if question.show:
-            terminal.note(f"To see the attachments ({len(question.show)}), run `flyte hitl open {request.request_id}`.")
+            output.note(f"To see the attachments ({len(question.show)}), run `flyte hitl open {request.request_id}`.")
         if request.deadline is not None:
-            terminal.note(f"Answer before {format_local(request.deadline)}.")
+            output.note(f"Answer before {format_local(request.deadline)}.")
 
     def prompt(self, errors: Sequence[FieldError] = ()) -> None:
         """Prompts for everything, or only for what was rejected."""
@@ -284,10 +277,10 @@ class FormPrompter:
                 self.comment = str(click.prompt("Comment", default="", show_default=False, err=True))
             is_confirmed = click.confirm("Send this answer?", default=True, err=True)
         except click.Abort:
-            self._terminal.note("")  # Ctrl-C and Ctrl-D leave the cursor after the prompt.
+            self._output.note("")  # Ctrl-C and Ctrl-D leave the cursor after the prompt.
             is_confirmed = False
         if not is_confirmed:
-            self._terminal.note("Not sent. The question stays open.")
+            self._output.note("Not sent. The question stays open.")
             raise click.Abort
 
     def _prompt_fields(self, errors: Sequence[FieldError]) -> None:
@@ -296,11 +289,11 @@ class FormPrompter:
         wrong = [field for field in whole.walk() if field.errors]
         general = [error for error in errors if error.field not in {field.path for field in wrong}]
         for reason in format_errors(general):
-            self._terminal.note(f"✗ {clean_line(reason)}")
+            self._output.note(f"✗ {clean_line(reason)}")
         for field in [whole] if general or not wrong else wrong:
             if field.path.count(".") > 1:
                 # Say where it is, because the fields around it aren't shown.
-                self._terminal.note(f"{clean_line(label_from_name(field.path.removeprefix(f'{ROOT}.')))}:")
+                self._output.note(f"{clean_line(label_from_name(field.path.removeprefix(f'{ROOT}.')))}:")
             self._prompt(field)
 
     def _prompt(self, field: FormField) -> None:
@@ -329,7 +322,7 @@ class FormPrompter:
 
     def _prompt_members(self, field: FormField) -> None:
         if not field.is_root and field.label:
-            self._terminal.note(f"{clean_line(field.label)}:")
+            self._output.note(f"{clean_line(field.label)}:")
         self._explain(replace(field, description="", hint=""))
         for member in field.members:
             self._prompt(member)
@@ -355,7 +348,7 @@ class FormPrompter:
         for number, choice in enumerate(field.choices, 1):
             label = clean_line(choice.label)
             word = str(number) if is_numbered else label
-            self._terminal.note(f"  {word}) {label}" if is_numbered else f"  {label}")
+            self._output.note(f"  {word}) {label}" if is_numbered else f"  {label}")
             if choice.is_chosen:
                 selected.append(word)
         prompt, none = self._label(field), "0" if is_numbered else "-"
@@ -369,13 +362,13 @@ class FormPrompter:
                 self._set(name, *(key_of(field, word) for word in words))
             except InvalidValue as error:
                 for problem in error.problems:
-                    self._terminal.note(f"✗ {clean_line(problem.reason)}")
+                    self._output.note(f"✗ {clean_line(problem.reason)}")
             else:
                 return
 
     def _prompt_list(self, field: FormField) -> None:
         self._explain(field)
-        self._terminal.note(f"{clean_line(field.label)}: {len(field.rows)} so far")
+        self._output.note(f"{clean_line(field.label)}: {len(field.rows)} so far")
         self._prompt_rows(field.rows)
         while self._current(field).can_add and click.confirm(f"Add {clean_line(field.noun)}?", default=False, err=True):
             self.entries = self._form.apply_action(self.entries, f"add:{field.name}")
@@ -415,7 +408,7 @@ class FormPrompter:
     def _explain(self, field: FormField) -> None:
         for text in (field.description, field.hint, *(f"✗ {error}" for error in field.errors)):
             if text:
-                self._terminal.note(clean_line(text))
+                self._output.note(clean_line(text))
 
     def _label(self, field: FormField) -> str:
         return clean_line(field.label) + ("" if field.is_required else " (optional)")

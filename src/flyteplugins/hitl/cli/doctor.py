@@ -25,7 +25,7 @@ from .._version import __version__
 from ..errors import HitlError, StoreRefused, StoreUnavailable
 from . import hitl
 from .questions import check_address, script_app
-from .session import ExitCode, Terminal, common_options, examples, find_store
+from .session import ExitCode, Output, common_options, examples, find_store
 
 State = Literal["ok", "warning", "failed", "skipped"]
 
@@ -64,28 +64,28 @@ class Finding:
 @common_options
 def doctor(endpoint: str | None, store: str | None, as_json: bool) -> None:
     """Check your setup and explain how to fix problems."""
-    terminal = Terminal(as_json=as_json, store=store)
+    output = Output(as_json=as_json, store=store)
     settings: Mapping[str, object] = {}
     try:
         given = Settings.from_environment()
         settings = asdict(given) | {"notify": None if given.notify is None else "(hidden)"}
-        checks = _Doctor(terminal, given, store, endpoint)
+        checks = _Doctor(output, given, store, endpoint)
     except HitlError as error:
         findings = {SETTINGS: Finding("failed", error.detail)}
     else:
         run_sync(checks.run())
         findings = checks.findings
     is_ok = all(finding.state != "failed" for finding in findings.values())
-    _print(terminal, settings, findings, is_ok=is_ok)
+    _print(output, settings, findings, is_ok=is_ok)
     sys.exit(ExitCode.OK if is_ok else ExitCode.FAILED)
 
 
 class _Doctor:
     """Runs the checks. Each is a method that returns what it found. A `HitlError` means that it failed."""
 
-    def __init__(self, terminal: Terminal, settings: Settings, store: str | None, endpoint: str | None) -> None:
+    def __init__(self, output: Output, settings: Settings, store: str | None, endpoint: str | None) -> None:
         self.findings: dict[str, Finding] = {}
-        self._terminal = terminal
+        self._output = output
         self._settings = settings
         self._url, self._store_source = find_store(store, settings)
         self._address = endpoint or settings.endpoint
@@ -126,7 +126,7 @@ class _Doctor:
         except HitlError as error:
             finding = Finding("failed", error.detail)
         if name != SAME_STORE:  # That one is about the app's settings.
-            finding = replace(finding, detail=self._terminal.with_store_source(finding.detail))
+            finding = replace(finding, detail=self._output.with_store_source(finding.detail))
         self.findings[name] = finding
 
     async def _open_store(self) -> Finding:
@@ -229,23 +229,23 @@ async def check_clock(store: Store, machine: Clock) -> Finding:
     return Finding("warning", detail, "Synchronize the clock with a time server.")
 
 
-def _print(terminal: Terminal, settings: Mapping[str, object], findings: Mapping[str, Finding], *, is_ok: bool) -> None:
+def _print(output: Output, settings: Mapping[str, object], findings: Mapping[str, Finding], *, is_ok: bool) -> None:
     rows = [
         {"name": name, "value": without_secrets(value) if isinstance(value, str) else value, "source": source_of(name)}
         for name, value in settings.items()
     ]
-    if terminal.as_json:
+    if output.as_json:
         checks = [{"name": name, **asdict(finding)} for name, finding in findings.items()]
-        terminal.print_json({"ok": is_ok, "settings": rows, "checks": checks})
+        output.print_json({"ok": is_ok, "settings": rows, "checks": checks})
         return
     changed = [[str(cell) for cell in row.values()] for row in rows if row["source"] != "default"]
-    if not terminal.is_rich:
+    if not output.is_rich:
         for name, finding in findings.items():
-            terminal.print_row(finding.state, name, finding.detail, finding.fix)
+            output.print_row(finding.state, name, finding.detail, finding.fix)
         for cells in changed:
-            terminal.print_row("setting", *cells)
+            output.print_row("setting", *cells)
         return
-    console = terminal.console()
+    console = output.console()
     for name, finding in findings.items():
         symbol, style = _SYMBOLS[finding.state]
         line = Text(f"{symbol} ", style=style).append(name, style="default")

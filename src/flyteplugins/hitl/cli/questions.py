@@ -1,4 +1,4 @@
-"""`list`, `show`, `link`, `open` and `watch`: finds questions and prints them."""
+"""`list`, `show`, `link`, `open`, `inbox` and `watch`: finds questions and prints them."""
 
 from __future__ import annotations
 
@@ -37,9 +37,9 @@ from .._storage.store import Store
 from .._text import clean, clean_line, quoted
 from .._types import Status
 from .._workflow.runtime import endpoint_path, last_endpoint
-from .._workflow.terminal import format_call, why_not_shown
+from .._workflow.terminal import format_call, short_answer, why_not_shown
 from ..errors import HitlError, InvalidParameter, RequestNotFound, StoreUnavailable
-from .session import ExitCode, Session, Terminal, command
+from .session import ExitCode, Output, Session, command
 
 # Text and times
 
@@ -62,7 +62,7 @@ def format_duration(duration: timedelta) -> str:
     return f"{minutes} min" if minutes else f"{seconds} s"
 
 
-def format_utc(when: datetime) -> str:
+def _format_utc(when: datetime) -> str:
     """Formats a time for programs, as in the stored records: `2026-01-31T14:30:00Z`."""
     return when.astimezone(timezone.utc).isoformat().replace("+00:00", "Z")
 
@@ -96,25 +96,18 @@ def check_as_json(check: Check) -> dict[str, Any]:
         "state": check.state,
         "errors": [asdict(error) for error in check.errors],
         "responder": check.response.responder,
-        "submitted_at": format_utc(check.response.responded_at),
+        "submitted_at": _format_utc(check.response.responded_at),
     }
-
-
-def short_answer(request: Request, outcome: Response) -> str:
-    """The answer on one line, or an empty string if there is none."""
-    if not outcome.has_value(request):
-        return ""
-    return clean_line(Form(request.question.answer_schema).format(outcome.value).inline(), 200)
 
 
 def describe_outcome(request: Request, outcome: Response) -> str:
     """Says how, by whom and when a question was closed, and what the answer is."""
     answer = short_answer(request, outcome)
-    ending = f"{describe_ending(outcome)} at {format_local(outcome.responded_at)}."
+    ending = f"{_describe_ending(outcome)} at {format_local(outcome.responded_at)}."
     return f"{ending} Answer: {answer}" if answer else ending
 
 
-def describe_ending(outcome: Response) -> str:
+def _describe_ending(outcome: Response) -> str:
     return f"{_OUTCOMES[outcome.status]}{_by(outcome)} {outcome.channel.description}"
 
 
@@ -132,29 +125,28 @@ _SOON = timedelta(minutes=10)
     "--limit", type=click.IntRange(min=1), default=50, show_default=True, help="Maximum number of questions to list."
 )
 @click.option("--all", "everything", is_flag=True, help="List all questions, without a limit.")
-async def list_(session: Session, limit: int, everything: bool) -> int:
+async def list_(session: Session, limit: int, everything: bool) -> None:
     """List open questions, the next deadline first."""
     found = await open_requests(session.service, None if everything else limit)
     ended = await EndedRuns(session.service).close(found.requests)
     requests = [request for request in found.requests if request.request_id not in ended]
-    now, terminal = session.service.clock.now(), session.terminal
+    now, output = session.service.clock.now(), session.output
     damaged = [error.detail for error in found.damaged]
-    if terminal.as_json:
+    if output.as_json:
         content = [_request_as_json(request, now) for request in requests]
-        terminal.print_json({"requests": content, "has_more": found.more > 0, "damaged": damaged})
-        return ExitCode.OK
+        output.print_json({"requests": content, "has_more": found.more > 0, "damaged": damaged})
+        return
     if not requests:
-        terminal.note(f"No open questions in {session.service.store.url}.")
-    elif terminal.is_rich:
-        terminal.console().print(_table(requests, now))
+        output.note(f"No open questions in {session.service.store.url}.")
+    elif output.is_rich:
+        output.console().print(_table(requests, now))
     else:
         for request in requests:
-            terminal.print_row(*_cells(request, now))
+            output.print_row(*_cells(request, now))
     if found.more:
-        terminal.note("There are more open questions. Use --all to list them.")
+        output.note("There are more open questions. Use --all to list them.")
     for detail in damaged:
-        terminal.note(f"warning: {clean_line(detail)}")
-    return ExitCode.OK
+        output.note(f"warning: {clean_line(detail)}")
 
 
 _REQUEST_FIELDS = {"request_id", "created_at", "deadline", "origin"}
@@ -173,7 +165,7 @@ def _request_as_json(request: Request, now: datetime) -> dict[str, Any]:
 
 
 def _cells(request: Request, now: datetime) -> tuple[str, ...]:
-    deadline = "no deadline" if request.deadline is None else format_utc(request.deadline)
+    deadline = "no deadline" if request.deadline is None else _format_utc(request.deadline)
     age = format_duration(now - request.created_at)
     return request.request_id, request.question.name, age, deadline, _subject(request)
 
@@ -265,7 +257,7 @@ def _complete_id(ctx: click.Context, _: click.Parameter, incomplete: str) -> lis
     """Open questions for shell completion. Empty if the store doesn't reply in time."""
 
     async def read() -> OpenRequests:
-        session = Session.open(ctx.params.get("store"), Terminal(as_json=False))
+        session = Session.open(ctx.params.get("store"), Output(as_json=False))
         return await asyncio.wait_for(open_requests(session.service, _MAX_COMPLETIONS), _COMPLETION_SECONDS)
 
     try:
@@ -304,43 +296,42 @@ _endpoint_option = click.option(
 @command("link", "flyte hitl link deploy_model --endpoint https://hitl.example.org")
 @request_id_argument
 @_endpoint_option
-async def link(session: Session, request_id: str, endpoint: str | None) -> int:
+async def link(session: Session, request_id: str, endpoint: str | None) -> None:
     """Print the link to a question's form.
 
     Anyone with the link can answer.
     """
     request = await find_request(session, request_id)
     url = await _form_url(session, request, endpoint)
-    return session.terminal.result({"request_id": request.request_id, "url": url}, url)
+    session.output.result({"request_id": request.request_id, "url": url}, url)
 
 
 @command("open", "flyte hitl open deploy_model")
 @request_id_argument
 @_endpoint_option
-async def open_(session: Session, request_id: str, endpoint: str | None) -> int:
+async def open_(session: Session, request_id: str, endpoint: str | None) -> None:
     """Open a question's form in your browser."""
     request = await find_request(session, request_id)
     url = await _form_url(session, request, endpoint)
     is_open = await in_thread(webbrowser.open, url)
-    if session.terminal.as_json:
-        session.terminal.print_json({"request_id": request.request_id, "url": url, "is_open": is_open})
+    if session.output.as_json:
+        session.output.print_json({"request_id": request.request_id, "url": url, "is_open": is_open})
     elif not is_open:
-        session.terminal.note("No browser was found. Open this link:")
-        session.terminal.print(url)
-    return ExitCode.OK
+        session.output.note("No browser was found. Open this link:")
+        session.output.print(url)
 
 
 @command("inbox", "flyte hitl inbox --endpoint https://hitl.example.org")
 @_endpoint_option
-async def inbox(session: Session, endpoint: str | None) -> int:
+async def inbox(session: Session, endpoint: str | None) -> None:
     """Print the link to the page with all open questions.
 
     Anyone with the link can answer all of them.
     """
     requests = (await open_requests(session.service, _MAX_MATCHES)).requests
     address = await _app_address(session, [each.origin.run for each in requests], endpoint)
-    query = urlencode({"inbox": (await session.service.links()).inbox_key(ALL_RUNS)})
-    return session.terminal.result({"url": f"{address}/?{query}"}, f"{address}/?{query}")
+    url = f"{address}/?" + urlencode({"inbox": (await session.service.links()).inbox_key(ALL_RUNS)})
+    session.output.result({"url": url}, url)
 
 
 async def _form_url(session: Session, request: Request, endpoint: str | None) -> str:
@@ -396,11 +387,11 @@ class _Details:
 
 @command("show", "flyte hitl show deploy_model")
 @request_id_argument
-async def show(session: Session, request_id: str) -> int:
+async def show(session: Session, request_id: str) -> None:
     """Show a question, its status and its answer."""
     details = await _read_details(session.service, await find_request(session, request_id))
     lines = _detail_lines(details, session.service.clock.now())
-    return session.terminal.result(_details_as_json(details), "\n".join(lines))
+    session.output.result(_details_as_json(details), "\n".join(lines))
 
 
 async def _read_details(service: Service, request: Request) -> _Details:
@@ -511,7 +502,7 @@ def _history(details: _Details) -> Iterator[tuple[datetime, str]]:
         result = " ".join([f"{check.state}.", *format_errors(check.errors)])
         yield check.response.responded_at, f"Answer {check.number + 1}{_by(check.response)}: {clean_line(result)}"
     if details.outcome is not None:
-        yield details.outcome.responded_at, describe_ending(details.outcome)
+        yield details.outcome.responded_at, _describe_ending(details.outcome)
 
 
 # watch
@@ -536,13 +527,13 @@ _MAX_DELAY_SECONDS = 60.0
 @click.option(
     "--limit", type=click.IntRange(min=1), default=200, show_default=True, help="Maximum number of questions to watch."
 )
-async def watch(session: Session, interval: float, limit: int) -> int:
+async def watch(session: Session, interval: float, limit: int) -> None:
     """Show open questions live. Stop with Ctrl-C."""
-    terminal, service = session.terminal, session.service
-    console = terminal.console()
-    live = Live(console=console, auto_refresh=False, redirect_stdout=False) if terminal.is_rich else None
+    output, service = session.output, session.service
+    console = output.console()
+    live = Live(console=console, auto_refresh=False, redirect_stdout=False) if output.is_rich else None
     # What the console prints appears above the live table.
-    note = terminal.note if live is None else console.print
+    note = output.note if live is None else console.print
     shown: dict[str, Request] = {}
     delay = interval
     with live or contextlib.nullcontext():
@@ -561,14 +552,14 @@ async def watch(session: Session, interval: float, limit: int) -> int:
                 delay = interval
             now = service.clock.now()
             for request in [each for key, each in found.items() if key not in shown]:
-                if terminal.as_json:
-                    terminal.print_json({"event": "open", "request": _request_as_json(request, now)})
+                if output.as_json:
+                    output.print_json({"event": "open", "request": _request_as_json(request, now)})
                 elif live is None:
-                    terminal.print_row("open", *_cells(request, now))
+                    output.print_row("open", *_cells(request, now))
             for request, outcome in gone:
                 # An open one is only hidden by others with an earlier deadline, which fill the limit.
                 if outcome is not None or request.is_past_deadline(now):
-                    _print_closed(terminal, request, outcome, now, None if live is None else console)
+                    _print_closed(output, request, outcome, now, None if live is None else console)
             if live is not None:
                 at_least = "at least " if len(found) >= limit else ""
                 heading = Text(f"{at_least}{len(found)} open in {service.store.url} · Ctrl-C to stop", style="bold")
@@ -578,16 +569,16 @@ async def watch(session: Session, interval: float, limit: int) -> int:
 
 
 def _print_closed(
-    terminal: Terminal, request: Request, outcome: Response | None, now: datetime, console: Console | None
+    output: Output, request: Request, outcome: Response | None, now: datetime, console: Console | None
 ) -> None:
     status, description = "timed_out", "The deadline has passed."  # The workflow may not have recorded it yet.
     if outcome is not None:
         status, description = outcome.status, describe_outcome(request, outcome)
     name = request.question.name
-    if terminal.as_json:
+    if output.as_json:
         content = {"event": "closed", "request": _request_as_json(request, now), "status": status}
-        terminal.print_json({**content, "outcome": None if outcome is None else outcome_as_json(request, outcome)})
+        output.print_json({**content, "outcome": None if outcome is None else outcome_as_json(request, outcome)})
     elif console is not None:
         console.print(f"✓ {clean_line(name)}: {description}")
     else:
-        terminal.print_row("closed", request.request_id, name, status, description)
+        output.print_row("closed", request.request_id, name, status, description)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import logging
-import sys
 
 import rich_click as click
 
@@ -15,7 +14,7 @@ from .._settings import Settings
 from .._workflow.terminal import print_message
 from ..errors import HitlError
 from . import hitl
-from .session import Terminal, common_options, examples, find_store
+from .session import Output, common_options, examples, find_store
 
 
 @hitl.command(epilog=examples("flyte hitl serve --store s3://my-bucket/hitl --host 0.0.0.0"))
@@ -33,7 +32,7 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
     """Run the web app that shows the forms."""
     from ..app import embedded, server
 
-    terminal = Terminal(as_json=as_json, store=store)
+    output = Output(as_json=as_json, store=store)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s", force=True)
     try:
         settings = Settings.from_environment()
@@ -51,6 +50,6 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
 
         server.serve(service, settings, listener, on_listening=print_address)
     except HitlError as error:
-        sys.exit(terminal.fail(error))
+        output.fail(error)
     except OSError as error:
-        sys.exit(terminal.fail(HitlError(f"Cannot listen on {host}:{port}: {error}. Use another --host or --port.")))
+        output.fail(HitlError(f"Cannot listen on {host}:{port}: {error}. Use another --host or --port."))

@@ -1,4 +1,4 @@
-"""What every command uses: the store, the terminal, and exit codes."""
+"""What every command uses: the store, the output, and exit codes."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ import sys
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import asdict, dataclass
 from enum import IntEnum
-from typing import Any, Literal, TextIO, TypeVar
+from typing import Any, Literal, NoReturn, TextIO, TypeVar
 
 import rich_click as click
+from click.exceptions import Exit
 from rich.console import Console
 
 from .._concurrency import run_sync
@@ -74,7 +75,7 @@ _STORE_VARIABLE = "FLYTE_HITL_STORE"
 _MIN_TABLE_WIDTH = 60
 
 
-class Terminal:
+class Output:
     """Prints results to standard output, and messages and errors to standard error."""
 
     def __init__(self, *, as_json: bool, store: str | None = None) -> None:
@@ -110,20 +111,19 @@ class Terminal:
     def print_json(self, content: object) -> None:
         _print(json.dumps(content), sys.stdout)
 
-    def result(self, content: Mapping[str, Any], text: str) -> int:
-        """Prints the result of a command, as JSON or as text, and returns its exit code."""
+    def result(self, content: Mapping[str, Any], text: str) -> None:
+        """Prints the result of a command, as JSON or as text."""
         if self.as_json:
             self.print_json(content)
         else:
             self.print(text)
-        return ExitCode.OK
 
     def note(self, text: str) -> None:
         """Prints a message that is not part of the result."""
         _print(clean(text), sys.stderr)
 
-    def fail(self, error: HitlError, outcome: Mapping[str, Any] | None = None, outcome_text: str = "") -> int:
-        """Prints an error and returns its exit code. If the question is closed, also prints its outcome."""
+    def fail(self, error: HitlError, outcome: Mapping[str, Any] | None = None, outcome_text: str = "") -> NoReturn:
+        """Prints an error and exits with its code. If the question is closed, also prints its outcome."""
         code = exit_code_of(error)
         detail = self.with_store_source(error.detail)
         content: dict[str, Any] = {"error": type(error).__name__, "exit_code": int(code), "detail": detail}
@@ -134,7 +134,7 @@ class Terminal:
         if outcome is not None:
             content["outcome"] = outcome
         print_error(content if self.as_json else f"{text} {outcome_text}".strip())
-        return code
+        raise Exit(code)
 
 
 def print_error(error: Mapping[str, Any] | str) -> None:
@@ -156,14 +156,12 @@ StoreSource = Literal["--store", "FLYTE_HITL_STORE", "default"]
 
 @dataclass(frozen=True)
 class Session:
-    """What a command works with."""
-
-    terminal: Terminal
+    output: Output
     settings: Settings
     service: Service
 
     @classmethod
-    def open(cls, store: str | None, terminal: Terminal) -> Session:
+    def open(cls, store: str | None, output: Output) -> Session:
         settings = Settings.from_environment()
         url, source = find_store(store, settings)
         folder = folder_at(url)
@@ -173,7 +171,7 @@ class Session:
                 f"The store folder {folder} doesn't exist. Check {source}. The first workflow that asks a question "
                 "creates the folder, and so does `flyte hitl serve`."
             )
-        return cls(terminal, settings, Service(open_store(url, settings)))
+        return cls(output, settings, Service(open_store(url, settings)))
 
 
 def find_store(store: str | None, settings: Settings) -> tuple[str, StoreSource]:
@@ -213,7 +211,7 @@ def examples(*lines: str) -> str:
 
 def command(
     name: str, *lines: str, code_if_interrupted: ExitCode = ExitCode.INTERRUPTED
-) -> Callable[[Callable[..., Coroutine[Any, Any, int]]], click.Command]:
+) -> Callable[[Callable[..., Coroutine[Any, Any, None]]], click.Command]:
     """Adds a command that works on an open store: a coroutine function whose first argument is the `Session`.
 
     Args:
@@ -221,24 +219,23 @@ def command(
         code_if_interrupted: The exit code after Ctrl-C. If it is `OK`, SIGTERM works like Ctrl-C.
     """
 
-    def add(function: Callable[..., Coroutine[Any, Any, int]]) -> click.Command:
+    def add(function: Callable[..., Coroutine[Any, Any, None]]) -> click.Command:
         @functools.wraps(function)
         def run(store: str | None, as_json: bool, **arguments: Any) -> None:
-            terminal = Terminal(as_json=as_json, store=store)
+            output = Output(as_json=as_json, store=store)
             if code_if_interrupted is ExitCode.OK:
                 # The default handler would kill the process at once and leave the cursor hidden by the live table.
                 signal.signal(signal.SIGTERM, signal.default_int_handler)
             try:
-                code = run_sync(function(Session.open(store, terminal), **arguments))
+                run_sync(function(Session.open(store, output), **arguments))
             except HitlError as error:
-                code = terminal.fail(error)
+                output.fail(error)
             except (KeyboardInterrupt, click.Abort):
-                code = code_if_interrupted
+                sys.exit(code_if_interrupted)
             except OSError as error:
                 if error.errno != errno.ENOSPC:
                     raise
-                code = terminal.fail(HitlError(f"Can't write the output: {error.strerror}."))
-            sys.exit(code)
+                output.fail(HitlError(f"Can't write the output: {error.strerror}."))
 
         return hitl.command(name, epilog=examples(*lines))(common_options(run))
 
