@@ -29,7 +29,7 @@ import flyte
 import flyte.report
 import flyte.storage
 from flyte._task import AsyncFunctionTaskTemplate
-from flyte.models import ActionID, TaskContext
+from flyte.models import ActionID
 
 from .._concurrency import background, has_flyte_loop, in_thread
 from .._content.markdown import render_markdown
@@ -81,20 +81,14 @@ class Attempt:
 _script_attempt = Attempt()
 
 
-def _task_context() -> TaskContext | None:
-    context = flyte.ctx()
-    # Outside of a task, Flyte returns an object that is falsy, although its type doesn't say so.
-    return context if bool(context) else None
-
-
 def is_in_task() -> bool:
-    return _task_context() is not None
+    # Outside of a task, Flyte returns an object that is falsy, although its type doesn't say so.
+    return bool(flyte.ctx())
 
 
 def is_remote() -> bool:
     """Whether this is a task on a cluster."""
-    context = _task_context()
-    return context is not None and context.mode == "remote"
+    return is_in_task() and flyte.ctx().mode == "remote"
 
 
 def parent_of_conditions() -> ActionID | None:
@@ -159,10 +153,9 @@ def warn_if_task_is_lost(tool: str) -> None:
 
 def current_attempt() -> Attempt:
     """The running attempt of a task. Outside of tasks, the whole process is one attempt."""
-    context = _task_context()
-    if context is None:
+    if not is_in_task():
         return _script_attempt
-    attempt = context.data.setdefault(_ATTEMPT_KEY, Attempt())
+    attempt = flyte.ctx().data.setdefault(_ATTEMPT_KEY, Attempt())
     assert isinstance(attempt, Attempt)  # noqa: S101
     return attempt
 
@@ -172,11 +165,10 @@ def current_origin(idempotency_key: str | None) -> Origin:
 
     Outside of tasks, each process has its own origin. With an idempotency key, a later process finds the same request.
     """
-    context = _task_context()
-    if context is None:
+    if not is_in_task():
         # The key is part of the origin, so a script doesn't have to search the requests of all other keys.
         return Origin(run=SCRIPT, action=idempotency_key) if idempotency_key else _SCRIPT_ORIGIN
-    action = context.action
+    action = flyte.ctx().action
     return Origin(
         organization=action.org or "",
         project=action.project or "",

@@ -41,7 +41,7 @@ from .._storage.records import Request, Response
 from .._text import clean, clean_line, truncate
 from .._types import Channel
 from ..errors import DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
-from .terminal import parse_text, why_not_shown
+from .terminal import format_call, parse_text, why_not_shown
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -283,7 +283,7 @@ def _labels(form: Form) -> list[str]:
 
 def _arguments(form: Form) -> str:
     """The arguments of a tool call as a code block. Long lines are wrapped, so that nothing scrolls out of sight."""
-    return textwrap.indent(re.sub(r".{80}(?=.)", "\\g<0>\n  > ", clean(form.proposed_call())), "    ")
+    return textwrap.indent(format_call(form, {}, indent=0, width=85), "    ")
 
 
 def _hides_arguments(request: Request, form: Form) -> bool:

@@ -117,14 +117,14 @@ def why_not_shown(question: Question) -> str | None:
     return None
 
 
-def format_call(form: Form, value: JsonValue, indent: int) -> str:
-    """Formats a tool call, or the answer to one, for this terminal.
+def format_call(form: Form, value: JsonValue, indent: int, width: int | None = None) -> str:
+    """Formats a tool call, or the answer to one. The width defaults to that of this terminal.
 
     Marks each line that continues an argument, so that it can't pass for another argument. That includes long lines,
     which the terminal would wrap without a mark.
     """
     mark = "\n  > "
-    columns = max(shutil.get_terminal_size().columns - indent - len(mark), 10)
+    columns = max((width or shutil.get_terminal_size().columns) - indent - len(mark), 10)
     arguments = (clean(each).split("\n") for each in form.format(value).lines())
     return "\n".join(mark.join(row for line in lines for row in _wrap(line, columns)) for lines in arguments)
 
@@ -142,7 +142,7 @@ def _wrap(line: str, columns: int) -> Iterator[str]:
 
 def quote_call(form: Form) -> str:
     """The proposed arguments of a tool call, set off from our own messages."""
-    return textwrap.indent(format_call(form, {}, 4), "  | ")
+    return textwrap.indent(format_call(form, {}, indent=4), "  | ")
 
 
 # Typed answers

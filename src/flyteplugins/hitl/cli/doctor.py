@@ -129,6 +129,11 @@ class _Doctor:
             finding = replace(finding, detail=self._output.with_store_source(finding.detail))
         self.findings[name] = finding
 
+    async def _links(self) -> Links | None:
+        """Unlike `Service.links`, doesn't create the key of a new store."""
+        key = await self._store.read(SIGNING_KEY_PATH, SigningKey)
+        return None if key is None else Links(key.secret)
+
     async def _open_store(self) -> Finding:
         source = f"Check {self._store_source}."
         folder = folder_at(self._url)
@@ -143,13 +148,13 @@ class _Doctor:
         except HitlError as error:
             return Finding("failed", error.detail, source)
         try:
-            key = await self._store.read(SIGNING_KEY_PATH, SigningKey)
+            links = await self._links()
         except HitlError as error:
             fix = f"{source} Also check your cloud provider's variables, such as AWS_ENDPOINT_URL."
             if not isinstance(error, StoreUnavailable):
                 fix = f"Restore {SIGNING_KEY_PATH}. If it never existed, the server may not be an object store. {fix}"
             return Finding("failed", error.detail, fix)
-        content = "It contains questions." if key is not None else "It is new: no workflow has asked a question yet."
+        content = "It contains questions." if links is not None else "It is new: no workflow has asked a question yet."
         return Finding("ok", f"{self._store.url}. {content}")
 
     async def _write(self) -> Finding:
@@ -169,10 +174,9 @@ class _Doctor:
 
     async def _find_script_app(self) -> str | None:
         """Finds the app of a script that runs on this machine and uses the store."""
-        key = await self._store.read(SIGNING_KEY_PATH, SigningKey)
-        if key is None:
+        links = await self._links()
+        if links is None:
             return None
-        links = Links(key.secret)
         recorded = [
             each async for each in self._store.backend.list_objects("endpoints") if "/checked-" not in each["path"]
         ]
@@ -209,8 +213,8 @@ class _Doctor:
         if self._app.store is None:
             return Finding("skipped", "The app doesn't say which store it uses.")
         # If the store was new, asking the app for its store has created the key.
-        key = await self._store.read(SIGNING_KEY_PATH, SigningKey)
-        if key is None or Links(key.secret).store_id() != self._app.store:
+        links = await self._links()
+        if links is None or links.store_id() != self._app.store:
             fix = "Set FLYTE_HITL_STORE or --store to the same value for the app and here."
             return Finding("failed", f"The app at {self._address} doesn't use {self._store.url}.", fix)
         return Finding("ok", f"Store ID {self._app.store}")
