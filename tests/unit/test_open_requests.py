@@ -186,6 +186,24 @@ async def test_a_request_stays_open_while_another_event_of_it_exists(
 
 
 @pytest.mark.asyncio
+async def test_a_canceled_caller_leaves_a_request_to_another_one_with_the_same_key(
+    service: Service, open_requests: RequestTracker, grace: Grace
+) -> None:
+    request = await create_request(service)
+    first, second = Holder(), Holder()
+    open_requests.hold(first, request)
+    open_requests.hold(second, request)
+
+    open_requests.abandon(request, first)
+    await grace.passes()
+    assert await service.response(request) is None
+
+    open_requests.abandon(request, second)
+    await grace.passes()
+    assert await service.response(request) is not None
+
+
+@pytest.mark.asyncio
 async def test_a_request_stays_open_if_a_retry_asks_again(
     service: Service, open_requests: RequestTracker, grace: Grace
 ) -> None:
