@@ -119,12 +119,9 @@ class Workspace:
             return source
         chosen = name or self.stem
         if "." not in chosen.strip("."):
-            chosen += suffix or _suffix_of(source.media_type) or source.suffix
+            usual = _SUFFIXES.get(source.media_type, "." + source.media_type.rpartition("/")[2])
+            chosen += suffix or usual or source.suffix
         return replace(source, file_name=chosen)
-
-
-def _suffix_of(media_type: str) -> str:
-    return _SUFFIXES.get(media_type, "." + media_type.rpartition("/")[2])
 
 
 def is_a(value: object, package: str, *names: str) -> bool:

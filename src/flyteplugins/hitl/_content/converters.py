@@ -285,27 +285,23 @@ def _block(kind: str, old: Sequence[str], new: Sequence[str], first: int, new_fi
         if kind == "equal":
             yield {"kind": "same", "before": left, "after": right}
         elif left is not None and right is not None:
-            left[1], right[1] = _mark_changes(old[number], new[number])
+            left[1], right[1] = _mark_changes(old[number], new[number]) or (left[1], right[1])
             yield {"kind": "changed", "before": left, "after": right}
         else:
             yield {"kind": "removed" if right is None else "added", "before": left, "after": right}
 
 
-def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]]:
-    """Splits both lines into segments and marks what changed, unless the lines have little in common."""
-    unmarked = [[truncate(old, _MAX_LINE), False]], [[truncate(new, _MAX_LINE), False]]
+def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]] | None:
+    """Splits both lines into segments and marks what changed, unless they are long or have little in common."""
     if max(len(old), len(new)) > _MAX_MARKED:
-        return unmarked
+        return None
     words, new_words = _WORDS.findall(old), _WORDS.findall(new)
     matcher = SequenceMatcher(None, words, new_words, autojunk=False)
     if matcher.ratio() < 0.4:
-        return unmarked
-    left: list[Segment] = []
-    right: list[Segment] = []
-    for kind, first, last, new_first, new_last in matcher.get_opcodes():
-        for side, part in ((left, words[first:last]), (right, new_words[new_first:new_last])):
-            if part:
-                side.append(["".join(part), kind != "equal"])
+        return None
+    steps = matcher.get_opcodes()
+    left = [["".join(words[start:end]), kind != "equal"] for kind, start, end, _, _ in steps if start < end]
+    right = [["".join(new_words[start:end]), kind != "equal"] for kind, _, _, start, end in steps if start < end]
     return left, right
 
 

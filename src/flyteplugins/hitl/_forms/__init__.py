@@ -12,34 +12,15 @@ Functions that parse or check an answer raise `InvalidValue`, which lists everyt
 
 from __future__ import annotations
 
-from .choices import ApprovalType, BoolType, ChoicesType, ChoiceType, OptionalType, ToolCallType, UnionType
-from .containers import ConstType, ListType, MapType, ObjectType, ReviewType, TupleType
+from . import choices, containers, files, frames, scalars
 from .field_type import register
-from .files import FilesType, FileType
-from .frames import FrameType
-from .scalars import (
-    DatetimeType,
-    DateType,
-    DecimalType,
-    EmailType,
-    FloatType,
-    IntType,
-    JsonType,
-    NaiveDatetimeType,
-    SecretType,
-    StrType,
-    TimedeltaType,
-    TimeType,
-    UrlType,
-    UuidType,
-)
 
 # The first type that matches a schema wins, so specific types come before general ones.
-register(ConstType, ChoiceType, ChoicesType, OptionalType, UnionType)
-register(DecimalType, DateType, TimeType, DatetimeType, NaiveDatetimeType, TimedeltaType)
-register(UuidType, UrlType, EmailType, SecretType, StrType)
-register(IntType, FloatType, BoolType)
-register(TupleType, FilesType, ListType, ObjectType, MapType)
-register(JsonType)
+register(containers.ConstType, choices.ChoiceType, choices.ChoicesType, choices.OptionalType, choices.UnionType)
+register(scalars.DateType, scalars.TimeType, scalars.DatetimeType, scalars.NaiveDatetimeType, scalars.TimedeltaType)
+register(scalars.DecimalType, scalars.UuidType, scalars.UrlType, scalars.EmailType, scalars.SecretType)
+register(scalars.StrType, scalars.IntType, scalars.FloatType, choices.BoolType)
+register(containers.TupleType, files.FilesType, containers.ListType, containers.ObjectType, containers.MapType)
+register(scalars.JsonType)
 # JSON matches every schema, so these are only used if a schema names them.
-register(ApprovalType, ToolCallType, ReviewType, FrameType, FileType)
+register(choices.ApprovalType, choices.ToolCallType, containers.ReviewType, frames.FrameType, files.FileType)

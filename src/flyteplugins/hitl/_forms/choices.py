@@ -435,7 +435,7 @@ class OptionalType(FieldType):
             return optional_field(self.inner, context)
         label = context.label or self.node.label or self.inner.node.label
         field = self.inner.field(replace(context, is_required=False, label=label))
-        field = replace(field, description=self.node.description or field.description)
+        field = replace(field, description=str(self.node.get("description") or field.description))
         if isinstance(self.inner, TextType):
             return replace(field, is_empty_text=context.entries.one(nested_name(context.name, _EMPTY)) is not None)
         nothing = Choice(key="", label="No answer", is_chosen=not context.entries.one(context.name))

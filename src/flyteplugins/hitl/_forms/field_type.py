@@ -412,7 +412,7 @@ class FieldType(ABC):
             "name": context.name,
             "path": path,
             "label": context.label or self.node.label,
-            "description": self.node.description,
+            "description": str(self.node.get("description", "")),
             "is_root": context.is_root,
             "is_required": context.is_required,
             "errors": context.errors.get(path, ()),

@@ -379,16 +379,6 @@ class FrameChanges:
             "removed": list(self.removed),
         }
 
-    def summary(self) -> str:
-        """A summary such as “3 cells changed, 1 row added”."""
-        counts = (
-            (len(self.edited), "cell", "changed"),
-            (len(self.added), "row", "added"),
-            (len(self.removed), "row", "removed"),
-        )
-        parts = [f"{count:,} {noun}{'s' * (count != 1)} {verb}" for count, noun, verb in counts if count]
-        return ", ".join(parts) or "nothing changed"
-
     def kept_rows(self, row_count: int) -> list[int]:
         """The rows of the initial table that remain, in order."""
         removed = set(self.removed)
@@ -462,6 +452,8 @@ def _read_added(table: FrameTable, rows: list[Any]) -> tuple[tuple[Cell, ...], .
 
 
 class FrameType(FieldType):
+    """The changes to a table. Only `read_changes`, which has the table, can check their content."""
+
     name = "frame"
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
@@ -481,8 +473,11 @@ class FrameType(FieldType):
         return self.build_field(context, text=context.entries.one(context.name) or "")
 
     def format(self, value: JsonValue) -> FormattedValue:
-        changes = {name: tuple(members_of(value).get(name) or ()) for name in ("edited", "added", "removed")}
-        return FormattedValue(text=FrameChanges(**changes).summary())
+        """Counts the changes, as in “3 cells changed, 1 row added”."""
+        words = (("edited", "cell", "changed"), ("added", "row", "added"), ("removed", "row", "removed"))
+        counts = ((len(members_of(value).get(name) or ()), noun, verb) for name, noun, verb in words)
+        parts = [f"{count:,} {noun}{'s' * (count != 1)} {verb}" for count, noun, verb in counts if count]
+        return FormattedValue(text=", ".join(parts) or "nothing changed")
 
     def default_example(self) -> JsonValue:
         return FrameChanges().to_json()
@@ -584,8 +579,7 @@ class FrameSpec(AnswerSpec[Any]):
         return apply_changes(self.frame, read_changes(self.table, value))
 
     def after_deadline(self, value: JsonValue) -> Any:
-        frame = self.frame if self.on_timeout is None else self.on_timeout.value
-        return deepcopy(frame)
+        return deepcopy(self.frame if self.on_timeout is None else self.on_timeout.value)
 
     def suggestion(self) -> Any:
         return deepcopy(self.frame)

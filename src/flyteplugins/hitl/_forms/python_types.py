@@ -501,21 +501,16 @@ def _as_known_typed_dict(typed_dict: Any, within: frozenset[Any]) -> Any:
             "pydantic model."
         )
     within |= {typed_dict}
-    hints = get_type_hints(typed_dict, include_extras=True)
-    members = {
-        name: _as_known_member(hint, name in typed_dict.__required_keys__, within) for name, hint in hints.items()
-    }
+    members = {}
+    for name, hint in get_type_hints(typed_dict, include_extras=True).items():
+        members[name] = to_pydantic_type(hint, within)
+        # With postponed annotations, `__required_keys__` is wrong for members that are marked.
+        marker: object = get_origin(hint)
+        if name not in typed_dict.__required_keys__ and marker not in (Required, NotRequired):
+            members[name] = NotRequired[members[name]]
     made = TypedDict(typed_dict.__name__, members)  # type: ignore[misc]
     made.__module__, made.__doc__ = _CONVERTED, typed_dict.__doc__
     return made
-
-
-def _as_known_member(hint: Any, is_required: bool, within: frozenset[Any]) -> Any:
-    # With postponed annotations, `__required_keys__` is wrong for these.
-    if get_origin(hint) in (Required, NotRequired):
-        return to_pydantic_type(hint, within)
-    shown = to_pydantic_type(hint, within)
-    return shown if is_required else NotRequired[shown]
 
 
 # The types of values
@@ -555,7 +550,6 @@ def _is_json(value: object) -> bool:
 
 
 def _type_of_all(values: Sequence[Any]) -> Any:
-    """Infers one type for all values."""
     present = [value for value in map(as_python, values) if not _is_missing(value)]
     kinds = list(dict.fromkeys(map(_kind_of, present)))
     if set(kinds) == {int, float} and all(float(value) == value for value in present):

@@ -247,10 +247,6 @@ class Node:
         return self.schema.get(keyword, default)
 
     @property
-    def description(self) -> str:
-        return str(self.get("description", ""))
-
-    @property
     def min_count(self) -> int:
         return int(self.get("minItems", self.get("minProperties", 0)))
 

@@ -124,7 +124,6 @@ class Block(AbstractContextManager[Asked]):
     """Answers all questions of this process, on any thread and event loop, until the `with` block ends."""
 
     def __init__(self, given: Answers, location: str) -> None:
-        self._given = given
         self._location = location
         self._runtime = AnsweringRuntime(given, "Add it to `testing.answers({...})`.")
         self._changes = ExitStack()
@@ -149,7 +148,7 @@ class Block(AbstractContextManager[Asked]):
         _open_block = None
         self._runtime.raise_failure(error)
         if error is None:
-            self._given.check_all_used(self._runtime.asked)
+            self._runtime.given.check_all_used(self._runtime.asked)
 
 
 def _turn_off_task_cache(changes: ExitStack) -> None:
@@ -217,7 +216,7 @@ class AnsweringRuntime(Runtime):
     def __init__(self, given: Answers, hint: str) -> None:
         self.asked = Asked()
         super().__init__(Service(Store(MemoryBackend()), clock=self.asked.clock))
-        self._given = given
+        self.given = given
         self._hint = hint
         self._failure: Exception | None = None
         self._conversations: dict[str, _Conversation] = {}
@@ -250,11 +249,11 @@ class AnsweringRuntime(Runtime):
         question = await self._question(link.request, answer)
         self.asked._questions.append(question)  # noqa: SLF001
         with self._recording_failure():
-            answers = self._given.find(question.name)
+            answers = self.given.find(question.name)
             if answers is None:
                 raise UnexpectedQuestion(
                     f"The workflow asks “{question.name}” ({answer.name}), but the test has no answer for it.\n"
-                    f"    Prompt: {question.prompt}\n    Answers: {self._given}\n{self._hint}"
+                    f"    Prompt: {question.prompt}\n    Answers: {self.given}\n{self._hint}"
                 )
             conversation = _Conversation(link=link, spec=answer, question=question, answers=answers)
             self._conversations[link.request.request_id] = conversation
