@@ -138,28 +138,38 @@ _PIECE_BYTES = 64 * 1024
 
 
 class BufferingMiddleware:
-    """Sends long replies from a file after the app is done, so that slow clients take neither its turns nor memory."""
+    """Sends replies after the app is done, except streams, so that slow clients take neither its turns nor memory."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        reply: IO[bytes] | None = None
+        held: list[Message] = []
+        long_body: IO[bytes] | None = None
+
+        async def flush() -> None:
+            while held:
+                await send(held.pop(0))
 
         async def buffer(message: Message) -> None:
-            nonlocal reply
+            nonlocal long_body
             body = message.get("body", b"")
-            if message.get("more_body") or len(body) <= _PIECE_BYTES:
+            if message.get("more_body"):
+                await flush()
                 await send(message)
-                return
-            try:
-                reply = await in_thread(_temporary_file, body)
-            except OSError:  # The disk is full. The request keeps its turn, which limits the replies in memory.
-                await _send_file(BytesIO(body), send)
+            elif len(body) <= _PIECE_BYTES:
+                held.append(message)
+            else:
+                try:
+                    long_body = await in_thread(_temporary_file, body)
+                except OSError:  # The disk is full. The request keeps its turn, which limits the replies in memory.
+                    await flush()
+                    await _send_file(BytesIO(body), send)
 
         await self._app(scope, receive, buffer)
-        if reply is not None:
-            await _send_file(reply, send)
+        await flush()
+        if long_body is not None:
+            await _send_file(long_body, send)
 
 
 def _temporary_file(content: bytes) -> IO[bytes]:
