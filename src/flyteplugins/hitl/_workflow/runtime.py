@@ -31,7 +31,6 @@ from .._settings import Settings, check_names, default_local_store
 from .._storage.records import CheckedEndpoint, Endpoint, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import clean_line
-from ..app.embedded import EmbeddedApp
 from ..errors import AppUnavailable, HitlError
 from .notifications import Notifier
 from .terminal import format_outcome, format_question_for_log, print_message, terminal
@@ -40,6 +39,7 @@ if TYPE_CHECKING:
     from flyte.models import ActionID
 
     from .._flyte.serving import ServedApp
+    from ..app.embedded import EmbeddedApp
     from .conditions import Conditions
 
 logger = logging.getLogger("flyteplugins.hitl")
@@ -360,6 +360,9 @@ class ProcessRuntime(Runtime):
         return app.endpoint
 
     def _embedded_app(self, preferred_port: int | None) -> EmbeddedApp:
+        # Imported here because pods and the test kit need no app.
+        from ..app.embedded import EmbeddedApp
+
         with self._lock:
             if self._app is None:
                 self._app = EmbeddedApp(self.service, self._settings, preferred_port)
