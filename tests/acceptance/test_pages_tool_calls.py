@@ -54,7 +54,7 @@ def test_parallel_calls_in_one_inbox(browser: Browser, tmp_path: Path) -> None:
             with page.expect_navigation():
                 page.get_by_role("button", name="Decline").click()
         assert "Database: crm" in flyte_hitl("list", store=str(store)).output
-        assert flyte_hitl("answer", Link(crm).request_id, "yes", store=str(store)).code == 0
+        assert flyte_hitl("answer", Link(crm).request_id, '{"approved": true}', store=str(store)).code == 0
         script.wait_for_success()
 
     results = [
