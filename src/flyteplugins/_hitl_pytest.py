@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from flyteplugins.hitl.testing import Asked
-    from flyteplugins.hitl.testing.runtime import AnsweringRuntime
+    from flyteplugins.hitl.testing import AnsweringRuntime, Asked
 
 __tracebackhide__ = True
 
@@ -90,7 +89,7 @@ def hitl_answers() -> Generator[HitlAnswers, None, None]:
 def runtime_override() -> AnsweringRuntime | None:
     """The runtime for the current test, or `None` to ask for real."""
     if _guard.is_on and _guard.runtime is None:
-        from flyteplugins.hitl.testing.runtime import AnsweringRuntime, Answers
+        from flyteplugins.hitl.testing import AnsweringRuntime, Answers
 
         _guard.runtime = AnsweringRuntime(
             Answers({}),

@@ -268,7 +268,7 @@ def test_tracebacks_end_where_the_workflow_asks(suite: Run) -> None:
     assert "return hitl.new_event(" in suite.output
     # This is how pytest prints locations. Flyte logs them differently.
     assert re.search(r"test_\w+\.py:\d+: ", suite.output)
-    assert not re.search(r"(testing/runtime|testing/__init__|_hitl_pytest)\.py:\d+", suite.output)
+    assert not re.search(r"(hitl/testing|_hitl_pytest)\.py:\d+", suite.output)
 
 
 def test_tracebacks_of_runs_hide_flyte(suite: Run) -> None:
