@@ -19,9 +19,9 @@ demo: $(STAMPS)/package ## Runs an example that asks a question.
 	@$(BIN)/python examples/human_in_the_loop.py
 
 test: ## Runs all checks and tests.
-	@$(MAKE) --no-print-directory --jobs=3 check pytest
+	@$(MAKE) --no-print-directory --jobs=5 check pytest
 
-pytest: $(STAMPS)/azurite $(STAMPS)/tools
+pytest: $(STAMPS)/azurite $(STAMPS)/tools $(STAMPS)/bytecode
 	@echo "Running all tests: unit, integration (real stores and servers), acceptance (whole processes, a browser)."
 	@scripts/run-tests
 
@@ -63,8 +63,6 @@ clean: ## Deletes everything that was installed or built.
 $(BIN)/python:
 	@echo "Setting up .venv."
 	@$(PYTHON) -m venv .venv 2>/dev/null || { scripts/install-debian python3-venv && $(PYTHON) -m venv .venv; }
-	@# Dependency groups need pip 25.1.
-	@$(BIN)/python -m pip install --quiet --upgrade "pip>=25.1"
 
 $(STAMPS)/package: $(BIN)/python pyproject.toml
 	@echo "Installing the package into .venv."
@@ -73,12 +71,17 @@ $(STAMPS)/package: $(BIN)/python pyproject.toml
 
 $(STAMPS)/test: $(BIN)/python pyproject.toml
 	@echo "Installing the package and what tests, checks and documentation need into .venv."
-	@$(BIN)/python -m pip install --quiet --no-compile --editable . --group test --group check --group docs
+	@scripts/install-python --editable . --group test --group check --group docs
 	@mkdir -p $(STAMPS) && touch $(STAMPS)/package $(STAMPS)/docs $@
+
+# Otherwise, all test processes would compile the same modules at once. They report any errors.
+$(STAMPS)/bytecode: $(STAMPS)/test
+	@$(BIN)/python -m pytest --collect-only >/dev/null || true
+	@touch $@
 
 $(STAMPS)/docs: $(STAMPS)/package
 	@echo "Installing what the documentation needs into .venv."
-	@$(BIN)/python -m pip install --quiet --group docs
+	@scripts/install-python --group docs
 	@touch $@
 
 $(STAMPS)/azurite: package.json
@@ -87,8 +90,14 @@ $(STAMPS)/azurite: package.json
 	@npm install --prefix .cache/azurite --no-audit --no-fund --no-package-lock --loglevel=error
 	@touch $@
 
-$(STAMPS)/tools: $(STAMPS)/test
-	@scripts/install-test-tools
+# After .venv, which may also need apt.
+$(STAMPS)/debian: | $(BIN)/python
+	@scripts/install-browser debian
+	@mkdir -p $(STAMPS) && touch $@
+
+$(STAMPS)/tools: $(STAMPS)/test $(STAMPS)/debian
+	@scripts/install-browser playwright
+	@$(BIN)/python scripts/install_stores.py
 	@touch $@
 
 $(STAMPS)/earlier: $(STAMPS)/package
