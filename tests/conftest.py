@@ -29,9 +29,15 @@ vars(_transports)["create_ssl_context"] = functools.cache(httpx.create_ssl_conte
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def pytest_collection() -> None:
+    # Imports create many objects, but little garbage.
+    gc.disable()
+
+
 def pytest_collection_finish() -> None:
     # Otherwise, each garbage collection would go through all imported libraries again.
     gc.freeze()
+    gc.enable()
 
 
 @pytest.fixture(scope="session")

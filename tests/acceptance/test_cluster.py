@@ -15,6 +15,7 @@ import pytest
 
 from tests.support.cluster import ROLE, Cluster
 from tests.support.flyte_backend import flyte_backend
+from tests.support.fork_server import run_python
 from tests.support.processes import server_process
 from tests.support.scripts import SCRIPTS, Link, clean_environment
 from tests.support.stores import RunningStore, read_objects, use_env
@@ -88,13 +89,8 @@ def test_the_log_of_a_task_has_a_command_instead_of_the_link(
         link = attempt.link()
         told = [line for line in attempt.lines if "is waiting for an answer" in line]
         (command,) = [line.partition(": flyte hitl ")[2] for line in told]
-        done = subprocess.run(
-            [sys.executable, "-m", "flyteplugins.hitl.cli", *shlex.split(command)],
-            env={**clean_environment(tmp_path), **s3_server.environment},
-            capture_output=True,
-            text=True,
-            timeout=60,
-        )
+        environment = clean_environment(tmp_path) | s3_server.environment
+        done = run_python("-m", "flyteplugins.hitl.cli", *shlex.split(command), environment=environment)
 
     assert f"“deploy” (request {link.request_id}) is waiting for an answer until " in told[0]
     assert "tab “Human input”" in told[0]

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.fork_server import run_python
 from tests.support.scripts import LIMIT_SECONDS, clean_environment
 
 pytestmark = pytest.mark.slow
@@ -103,13 +104,6 @@ logging.basicConfig(level=logging.INFO)
 def test_the_app_logs_nothing_in_a_script(tmp_path: Path) -> None:
     script = tmp_path / "script.py"
     script.write_text(LOGS)
-    done = subprocess.run(
-        [sys.executable, script],
-        env=clean_environment(tmp_path),
-        cwd=tmp_path,
-        capture_output=True,
-        text=True,
-        timeout=LIMIT_SECONDS,
-    )
+    done = run_python(script, environment=clean_environment(tmp_path), folder=tmp_path)
 
     assert (done.returncode, done.stderr) == (0, "")

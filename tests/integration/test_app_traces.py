@@ -27,13 +27,17 @@ class Kept(Transport):
     def capture_envelope(self, envelope):
         envelopes.append(envelope.serialize().decode(errors="replace"))
 
+# Sentry would take ten seconds to import these libraries, which only other tests use.
+import sys
+for name in ("agents", "langchain", "langchain_core", "langgraph", "mcp", "openai", "pydantic_ai"):
+    sys.modules[name] = None
 sentry_sdk.init(dsn="https://key@sentry.invalid/1", transport=Kept, traces_sample_rate=1.0)
 
 def sent_data():
     sentry_sdk.flush()
     return "".join(span.to_json() for span in spans.get_finished_spans()), "".join(envelopes)
 
-import asyncio, socket, sys
+import asyncio, socket
 import httpx
 from fastapi import FastAPI
 import flyteplugins.hitl as hitl

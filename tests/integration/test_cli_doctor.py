@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,7 +13,8 @@ import pytest
 
 from flyteplugins.hitl import __version__
 from tests.support.apps import running_app
-from tests.support.cli import COMMAND, CommandResult, cli_environment, hitl, terminal_command
+from tests.support.cli import MODULE, CommandResult, cli_environment, hitl, terminal_command
+from tests.support.fork_server import run_python
 from tests.support.processes import free_port
 from tests.support.proxies import Fault, fault_proxy, matching
 from tests.support.sites import Asker
@@ -112,8 +112,8 @@ def test_silent_store_and_app(s3_server: RunningStore) -> None:
             name: value.replace(str(s3_server.port), str(store_port)) for name, value in s3_server.environment.items()
         }
         started = time.monotonic()
-        command = [*COMMAND, "doctor", "--json", "--endpoint", f"http://127.0.0.1:{app_port}", "--store", "s3://b/x"]
-        ended = subprocess.run(command, env=cli_environment(**variables), capture_output=True, text=True, timeout=60)
+        command = ["doctor", "--json", "--endpoint", f"http://127.0.0.1:{app_port}", "--store", "s3://b/x"]
+        ended = run_python("-m", MODULE, *command, environment=cli_environment(**variables))
     done = CommandResult(code=ended.returncode, output=ended.stdout, errors=ended.stderr)
 
     assert time.monotonic() - started < MAX_SECONDS

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import subprocess
-import sys
 import uuid
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -13,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import flyteplugins.hitl as hitl
+from tests.support.fork_server import run_python
 from tests.support.processes import LOOPBACK, free_port
 from tests.support.scripts import SCRIPTS, clean_environment, running_script
 from tests.support.stub_servers import fixed_server, silent_server
@@ -95,13 +94,7 @@ def test_a_misspelled_setting_ends_the_script_and_the_app(tmp_path: Path) -> Non
     with running_script(SCRIPTS / "asks_once.py", home=tmp_path, environment=wrong) as script:
         assert script.wait() == 1
         assert error in (script.errors + script.output).strip().splitlines()[-1]
-    app = subprocess.run(
-        [sys.executable, "-m", "flyteplugins.hitl.app", "--port", "0"],
-        env=clean_environment(tmp_path) | wrong,
-        capture_output=True,
-        text=True,
-        timeout=60,
-    )
+    app = run_python("-m", "flyteplugins.hitl.app", "--port", "0", environment=clean_environment(tmp_path) | wrong)
     assert (app.returncode, app.stdout) == (2, "")
     [line] = app.stderr.splitlines()
     assert error in line

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from axe_playwright_python.sync_playwright import Axe
+from axe_playwright_python.base import AXE_SCRIPT, AxeResults
 from playwright.sync_api import (
     Browser,
     ConsoleMessage,
@@ -128,8 +128,11 @@ def watched_page(browser: Browser, endpoint: str, **options: Any) -> Iterator[Wa
 
 def accessibility_faults(page: Page) -> str:
     """Returns the report of axe, or "" if it finds nothing."""
-    results = Axe().run(page)
-    return str(results.generate_report()) if results.violations_count else ""
+    # `Axe.run` would load the script each time, and also transfer the results of all rules that pass.
+    if not page.evaluate("'axe' in window"):
+        page.evaluate(AXE_SCRIPT)
+    violations = page.evaluate("axe.run({resultTypes: ['violations']}).then(results => results.violations)")
+    return str(AxeResults({"violations": violations}).generate_report()) if violations else ""
 
 
 def check_accessible(page: Page) -> None:

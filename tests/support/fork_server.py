@@ -1,7 +1,7 @@
 """Start Python processes four times as fast.
 
-The tests start hundreds of scripts. Each one is a fork of a server process that has already imported their libraries,
-but not Flyte or this package, which start threads and read environment variables when they are imported.
+The tests start hundreds of scripts. Each one is a fork of a server process that has already imported Flyte and other
+libraries. It imports this package itself. To test imports, or how Python starts, use `subprocess` instead.
 
 `python -m tests.support.fork_server FD` runs the server.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import ctypes
+import fcntl
 import functools
 import gc
 import importlib
@@ -25,22 +26,26 @@ import struct
 import subprocess
 import sys
 import tempfile
+import termios
 from collections.abc import Mapping, Sequence
+from io import TextIOWrapper
 from pathlib import Path
-from typing import Any
+from types import ModuleType
+from typing import Any, cast
 
 from tests.support.processes import killed_with_parent
 
 _SECONDS = 180.0
 _PR_SET_PDEATHSIG = 1
 
-# Lists the modules that a script, the app and the commands import.
+# Lists the modules that a script, the app and the commands import. Leaves out the modules of Flyte that run tasks,
+# because the package checks whether they're loaded.
 _LIST_MODULES = """
 import json, os, sys, tempfile
 from importlib.metadata import entry_points
 
 import click, httpx
-import flyte, flyte.app, flyte.report, flyte.storage
+import flyte, flyte.app, flyte.remote, flyte.report, flyte.storage
 import flyteplugins.hitl as hitl
 
 [command] = entry_points(group="flyte.plugins.cli.commands", name="hitl")
@@ -52,7 +57,16 @@ with tempfile.TemporaryDirectory() as folder:
     event = hitl.new_event("warm-up", data_type=bool, validate=bool)
     httpx.get(event.form_url, timeout=120).raise_for_status()
     event.cancel()
-print(json.dumps([name for name in sys.modules if name.partition(".")[0] not in ("__main__", "flyte", "flyteplugins")]))
+    before_run = set(sys.modules)
+
+    @flyte.TaskEnvironment(name="warm-up").task(report=True)
+    async def task() -> int:
+        return 0
+
+    flyte.init()
+    flyte.run(task)
+names = [name for name in sys.modules if name in before_run or not name.startswith("flyte.")]
+print(json.dumps([name for name in names if not name.startswith(("__main__", "flyteplugins"))]))
 """
 
 
@@ -90,22 +104,55 @@ class ForkedProcess:
 
 
 def start_python(
-    command: Sequence[str], *, output: int, errors: int, environment: Mapping[str, str], folder: Path
+    command: Sequence[str],
+    *,
+    output: int,
+    errors: int,
+    environment: Mapping[str, str],
+    folder: Path,
+    standard_input: int | None = None,
 ) -> ForkedProcess:
     """Starts `python COMMAND` in a new session.
 
     Args:
-        command: A script, or `-m` and a module, and its arguments.
+        command: A script, `-m` and a module, or `-c` and code, and its arguments.
         output: The file descriptor for standard output.
-        errors: The file descriptor for standard error.
+        errors: The file descriptor for standard error. If it's a terminal, it controls the session.
         environment: All its environment variables.
         folder: Its working directory.
+        standard_input: The file descriptor for standard input. By default, there is no input.
     """
     connection = socket.socket(socket.AF_UNIX)
     connection.connect(_server_address())
-    socket.send_fds(connection, [b"."], [output, errors])
+    with open(os.devnull) as empty:
+        socket.send_fds(
+            connection, [b"."], [empty.fileno() if standard_input is None else standard_input, output, errors]
+        )
     connection.sendall(json.dumps([[*command], {**environment}, str(folder)]).encode() + b"\n")
     return ForkedProcess(connection)
+
+
+def run_python(
+    *command: str | Path, environment: Mapping[str, str] = os.environ, folder: Path | None = None, check: bool = False
+) -> subprocess.CompletedProcess[str]:
+    """Runs `python COMMAND` to its end, and captures its output. With `check`, it must succeed."""
+    with tempfile.TemporaryFile("w+") as output, tempfile.TemporaryFile("w+") as errors:
+        process = start_python(
+            [*map(str, command)],
+            output=output.fileno(),
+            errors=errors.fileno(),
+            environment=environment,
+            folder=folder or Path.cwd(),
+        )
+        try:
+            status = process.wait()
+        finally:
+            process.send_signal(signal.SIGKILL)
+        output.seek(0)
+        errors.seek(0)
+        done = subprocess.CompletedProcess(command, status, output.read(), errors.read())
+    assert status == 0 or not check, done.stderr
+    return done
 
 
 @functools.cache
@@ -123,7 +170,12 @@ def _server_address() -> str:
             stdin=subprocess.DEVNULL,
             pass_fds=[listener.fileno()],
             # Forks don't get the threads of numpy.
-            env={**environment, "PYTHONPATH": str(Path(__file__).parents[2]), "OPENBLAS_NUM_THREADS": "1"},
+            env={
+                **environment,
+                "HOME": folder,
+                "PYTHONPATH": str(Path(__file__).parents[2]),
+                "OPENBLAS_NUM_THREADS": "1",
+            },
             cwd=folder,
             start_new_session=True,
         )
@@ -132,14 +184,28 @@ def _server_address() -> str:
 
 
 def main() -> None:
+    import jinja2
+    from flyte.syncify import syncify
+
     listener = socket.socket(fileno=int(sys.argv[1]))
     listed = subprocess.run([sys.executable, "-c", _LIST_MODULES], check=True, capture_output=True, text=True)
     for name in json.loads(listed.stdout.splitlines()[-1]):
         with contextlib.suppress(ImportError):
             importlib.import_module(name)
+    # Otherwise, each app would compile the same templates.
+    cache = jinja2.FileSystemBytecodeCache(os.getcwd())
+    jinja2.Environment.__init__ = functools.partialmethod(jinja2.Environment.__init__, bytecode_cache=cache)  # type: ignore[assignment,method-assign]
+    # Flyte starts a thread when it's imported, and forks don't get threads. So each one starts it again.
+    background: Any = syncify._bg_loop
+    background.stop()
+    background.thread.join()
+    background.loop.close()
+    atexit.unregister(background.stop)
     # Otherwise, each fork would copy the imported objects when it collects garbage.
     gc.freeze()
-    _run(*_next_command(listener))
+    command = _next_command(listener)
+    background.__init__(background.thread.name)
+    _run(*command)
 
 
 def _next_command(listener: socket.socket) -> Any:
@@ -154,7 +220,7 @@ def _next_command(listener: socket.socket) -> Any:
         _end_with_parent()
         listener.close()
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-        _, descriptors, _, _ = socket.recv_fds(connection, 1, 2)
+        _, descriptors, _, _ = socket.recv_fds(connection, 1, 3)
         with connection.makefile() as lines:
             command = json.loads(lines.readline())
         if pid := os.fork():
@@ -177,15 +243,23 @@ def _end_with_parent() -> None:
 def _run(descriptors: Sequence[int], command: Sequence[str], environment: Mapping[str, str], folder: str) -> None:
     """Does what `python COMMAND` would do."""
     os.chdir(folder)
-    for standard, descriptor in enumerate(descriptors, 1):
+    for standard, descriptor in enumerate(descriptors):
         os.dup2(descriptor, standard)
         os.close(descriptor)
+    if os.isatty(2):
+        fcntl.ioctl(2, termios.TIOCSCTTY, 0)
+    cast("TextIOWrapper", sys.stdout).reconfigure(line_buffering=os.isatty(1))
     os.environ.clear()
     os.environ.update(environment)
     sys.path[1:1] = filter(None, environment.get("PYTHONPATH", "").split(os.pathsep))
     if command[0] == "-m":
         sys.argv = [*command[1:]]
         runpy.run_module(command[1], run_name="__main__", alter_sys=True)
+    elif command[0] == "-c":
+        sys.argv = ["-c", *command[2:]]
+        sys.path[0] = ""
+        sys.modules["__main__"] = module = ModuleType("__main__")
+        exec(compile(command[1], "<string>", "exec", dont_inherit=True), vars(module))
     else:
         sys.argv = [*command]
         sys.path[0] = str(Path(command[0]).parent)

@@ -60,7 +60,7 @@ class Link:
 class RunningProcess(ABC):
     """A process in a test."""
 
-    def __init__(self, process: subprocess.Popen[bytes] | ForkedProcess) -> None:
+    def __init__(self, process: ForkedProcess) -> None:
         self._process = process
 
     @property

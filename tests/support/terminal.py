@@ -11,24 +11,22 @@ import select
 import signal
 import struct
 import subprocess
-import sys
 import termios
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from tests.support.fork_server import ForkedProcess, start_python
 from tests.support.scripts import LIMIT_SECONDS, LINK, Link, RunningProcess, clean_environment
 
 _ESCAPES = re.compile(r"\x1b\][^\x1b]*\x1b\\|\x1b\[[0-9;?]*[A-Za-z]|\x1b[78D]|\r")
 
-# Takes control of the terminal like a shell, and becomes the script. With `job`, it stays a shell, and runs the script
-# as a job. SIGUSR1 then moves the job to the background, and SIGUSR2 moves it to the foreground.
+# Runs a command as a job, like a shell. SIGUSR1 moves the job to the background, and SIGUSR2 to the foreground.
 _SHELL = """
-import fcntl, os, signal, sys, termios
-fcntl.ioctl(2, termios.TIOCSCTTY, 0)
-is_job, command = sys.argv[1] == "job", sys.argv[2:]
-job = os.fork() if is_job else 0
+import os, signal, sys, warnings
+warnings.simplefilter("ignore", DeprecationWarning)  # About forking with threads.
+job = os.fork()
 if job:
     os.setpgid(job, job)
     signal.signal(signal.SIGTTOU, signal.SIG_IGN)
@@ -36,10 +34,9 @@ if job:
     signal.signal(signal.SIGUSR2, lambda *_: os.tcsetpgrp(2, job))
     os.tcsetpgrp(2, job)
     os._exit(os.waitstatus_to_exitcode(os.waitpid(job, 0)[1]) % 256)
-if is_job:
-    while os.getpgrp() != os.getpid() or os.tcgetpgrp(2) != os.getpid():
-        pass
-os.execv(command[0], command)
+while os.getpgrp() != os.getpid() or os.tcgetpgrp(2) != os.getpid():
+    pass
+os.execv(sys.executable, [sys.executable, *sys.argv[1:]])
 """
 
 
@@ -50,7 +47,7 @@ class TerminalScript(RunningProcess):
         first_mode: The mode of the terminal before the script started.
     """
 
-    def __init__(self, process: subprocess.Popen[bytes], master: int, slave: int) -> None:
+    def __init__(self, process: ForkedProcess, master: int, slave: int) -> None:
         super().__init__(process)
         self._master = master
         self._slave = slave
@@ -180,15 +177,13 @@ def terminal_script(
     # Removes variables of the terminal that runs the tests.
     foreign = ("PYTEST", "NO_COLOR", "TERM", "COLUMNS", "LINES")
     variables = {name: value for name, value in clean_environment(home).items() if not name.startswith(foreign)}
-    command = [sys.executable, *launcher, str(script), *arguments]
-    process = subprocess.Popen(
-        [sys.executable, "-I", "-S", "-c", _SHELL, "job" if is_job else "", *command],
-        stdin=slave if standard_input is None else standard_input,
-        stdout=slave if standard_output is None else standard_output,
-        stderr=slave,
-        env={**variables, "TERM": "xterm-256color", "LC_ALL": "C.UTF-8", **(environment or {})},
-        cwd=home,
-        start_new_session=True,
+    process = start_python(
+        [*(["-c", _SHELL] if is_job else []), *launcher, str(script), *arguments],
+        standard_input=slave if standard_input is None else standard_input,
+        output=slave if standard_output is None else standard_output,
+        errors=slave,
+        environment={**variables, "TERM": "xterm-256color", "LC_ALL": "C.UTF-8", **(environment or {})},
+        folder=home,
     )
     running = TerminalScript(process, master, slave)
     try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -21,6 +20,7 @@ import flyteplugins.hitl as hitl
 from flyteplugins.hitl._flyte.env import APP_NAME, app_variables
 from flyteplugins.hitl._settings import Settings, reset_configure
 from flyteplugins.hitl.errors import InvalidParameter
+from tests.support.fork_server import run_python
 
 
 @pytest.fixture
@@ -86,9 +86,7 @@ class TestImage:
         script = "import flyteplugins.hitl as hitl; print(hitl.env.image._layers[-2].src)"
         path = os.pathsep.join([str(noted.parent), *sys.path])
         environment = {**os.environ, "PYTHONPATH": path}
-        told = subprocess.run(
-            [sys.executable, "-c", script], env=environment, check=True, capture_output=True, text=True, timeout=60
-        )
+        told = run_python("-c", script, environment=environment, check=True)
 
         assert told.stdout.splitlines()[-1] == str(wheel)
 
@@ -100,9 +98,7 @@ class TestImage:
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join([str(noted.parent), *sys.path])}
 
         def told(script: str) -> str:
-            return subprocess.run(
-                [sys.executable, "-c", script], env=environment, check=True, capture_output=True, text=True, timeout=60
-            ).stderr
+            return run_python("-c", script, environment=environment, check=True).stderr
 
         assert told("import flyteplugins.hitl as hitl; hitl.image()") == ""
         said = told("import flyteplugins.hitl as hitl; hitl.image().validate(); hitl.env.image.validate()")
@@ -131,9 +127,7 @@ class TestEnvironment:
 
         def told(**variables: str) -> str:
             environment = {**os.environ, "AWS_ENDPOINT_URL": "http://localhost:9000", "AWS_REGION": "here", **variables}
-            return subprocess.run(
-                [sys.executable, "-c", script], env=environment, check=True, capture_output=True, text=True, timeout=60
-            ).stdout.strip()
+            return run_python("-c", script, environment=environment, check=True).stdout.strip()
 
         assert told() == "['HITL_APP_VERSION']"
         assert told(RUN_NAME="r1", ACTION_NAME="a0") == "['AWS_ENDPOINT_URL', 'AWS_REGION', 'HITL_APP_VERSION']"

@@ -23,6 +23,7 @@ from pydantic import BaseModel, Field, SecretStr
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl import testing
 from flyteplugins.hitl.errors import EventCancelled, EventTimedOut, FieldError, InvalidParameter
+from tests.support.fork_server import run_python
 
 
 @dataclass
@@ -428,9 +429,7 @@ print("from the cache:", flyte.run(deploys).outputs()[0])
 def test_answers_do_not_end_up_in_the_cache_of_flyte(tmp_path: Path) -> None:
     script = tmp_path / "cached.py"
     script.write_text(CACHED)
-    done = subprocess.run(
-        [sys.executable, script], capture_output=True, text=True, timeout=120, env=_environment(tmp_path)
-    )
+    done = run_python(script, environment=_environment(tmp_path))
     assert done.returncode == 0, done.stdout + done.stderr
     assert "for real: False" in done.stdout
     assert "from the cache: False" in done.stdout
