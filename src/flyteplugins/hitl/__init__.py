@@ -10,7 +10,8 @@ approved: bool = await event.wait.aio()
 
 from typing import TYPE_CHECKING as _TYPE_CHECKING
 
-from ._ask import Event, approve, choose, choose_several, edit, new_event, new_review, requires_approval, review
+from ._ask import approve, choose, choose_several, edit, new_event, new_review, requires_approval, review
+from ._event import Event
 from ._flyte.env import configure, env, image
 from ._types import Approval, Change, Channel, FrameChange, Outcome, ReasonRequired, Status, Upload, register
 from ._version import __version__

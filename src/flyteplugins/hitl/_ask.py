@@ -1,4 +1,4 @@
-"""The functions that ask people, `Event`, which gets the answer, and `requires_approval` for the tools of agents."""
+"""The functions that ask people, and `requires_approval` for the tools of agents."""
 
 from __future__ import annotations
 
@@ -10,14 +10,11 @@ import sys
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import timedelta
 from enum import Enum
 from typing import (
-    TYPE_CHECKING,
     Annotated,
     Any,
     Concatenate,
-    Generic,
     Literal,
     ParamSpec,
     Protocol,
@@ -29,128 +26,18 @@ from typing import (
 import flyte
 import typing_extensions
 from pydantic import Field
-from typing_extensions import TypedDict, Unpack
+from typing_extensions import Unpack
 
 from ._concurrency import SyncAsync, background
+from ._event import Duration, Event, EventOptions, Labels, Notify, wait_or_close
 from ._text import short_repr
-from ._types import UNSET, Approval, Outcome, ReasonRequired, ReasonTo, Status
+from ._types import UNSET, Approval, ReasonRequired, ReasonTo
 from .errors import InvalidParameter, UnsupportedType
-
-if TYPE_CHECKING:
-    from ._workflow.requests import WaitableRequest
 
 T = TypeVar("T")
 D = typing_extensions.TypeVar("D", default=bool)
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
-
-Duration = int | float | timedelta
-"""Seconds, or a `timedelta`."""
-
-Labels = Sequence[str] | Mapping[Any, str]
-"""Labels for choices: a list in the same order, or a dict from choice to label."""
-
-Notify = str | flyte.Secret | Sequence[str | flyte.Secret]
-"""Where to send messages: Apprise URLs, or secrets that contain them."""
-
-
-class Event(Generic[T]):
-    """A question to a person, created by `new_event`.
-
-    Attributes:
-        name: The name of the event.
-        data_type: The type of the answer.
-        prompt: The message on the form.
-        scope: The scope of the event.
-        request_id: The ID of the request. It stays the same after a crash.
-        response_path: The credential for the JSON call. Keep it secret.
-        endpoint: The address of the app that shows the form.
-        form_url: The link to the form. Anyone who has it can answer.
-        api_url: The address of the JSON call.
-        deadline: The deadline, in UTC. `None` means no limit.
-        poll_interval_seconds: Maximum time between store checks, in seconds.
-    """
-
-    def __init__(self, asked: WaitableRequest[T]) -> None:
-        link, request = asked.link, asked.request
-        self.name = request.question.name
-        self.data_type: Any = asked.answer.data_type
-        self.prompt = request.question.prompt
-        self.scope = request.scope
-        self.request_id = request.request_id
-        self.response_path = request.response_path
-        self.endpoint = link.endpoint
-        self.form_url = link.form_url
-        self.api_url = link.api_url
-        self.deadline = request.deadline
-        self.poll_interval_seconds = asked.interval
-        self._request = asked
-
-    @property
-    def curl(self) -> str:
-        """The JSON call as a shell command. Replace the value with your answer."""
-        return self._request.link.curl
-
-    @SyncAsync
-    async def wait(self) -> T:
-        """Waits for the answer. Meanwhile, the `validate=` function checks each answer that comes in.
-
-        Returns:
-            The answer, in the type you asked for. If nobody answered in time, the value of `on_timeout=`.
-
-        Raises:
-            EventTimedOut: Nobody answered before the deadline. It is a `TimeoutError`.
-            EventCancelled: The event was canceled.
-            EventReplaced: A later attempt of the task asked something different under the same name.
-            Exception: The `validate=` function failed with an exception that isn't a rejection.
-        """
-        return await self._request.value()
-
-    @SyncAsync
-    async def response(self) -> Outcome[T]:
-        """Waits until the event ends, and returns who answered, when, how, and the comment.
-
-        Returns:
-            The outcome. Timeouts and cancellations are returned too, not raised.
-
-        Raises:
-            Exception: The `validate=` function failed with an exception that isn't a rejection.
-        """
-        return await self._request.outcome()
-
-    @SyncAsync
-    async def cancel(self, reason: str = "") -> Outcome[T]:
-        """Closes the event without an answer, unless it has already ended.
-
-        Args:
-            reason: The reason, shown to people who open the form.
-
-        Returns:
-            The final outcome. It may be an answer that came first.
-        """
-        return await self._request.cancel(reason)
-
-    @SyncAsync
-    async def status(self) -> Status:
-        """Returns the current status without waiting."""
-        return await self._request.status()
-
-    def _ipython_display_(self) -> None:
-        """Shows the question in a notebook, with a link to its form, and the answer once there is one."""
-        self._request.show_in_notebook()
-
-    def __repr__(self) -> str:
-        return f"Event(name={self.name!r}, data_type={self._request.answer.name}, request_id={self.request_id!r})"
-
-
-async def wait_or_close(event: Event[T]) -> T:
-    """Waits for an event that the caller has no handle on. If the wait is canceled, the question is closed."""
-    asked = event._request  # noqa: SLF001
-    try:
-        return await asked.value()
-    except asyncio.CancelledError:
-        asked.runtime.abandon(asked.request, event)
-        raise
 
 
 class TypedNewEvent(Protocol[P]):
@@ -257,19 +144,6 @@ async def new_event(
 
 
 # Asking and waiting in one call
-
-
-class EventOptions(TypedDict, total=False):
-    """The options that `approve`, `choose`, `choose_several` and `edit` pass on to `new_event`."""
-
-    timeout_seconds: Duration | None
-    poll_interval_seconds: Duration
-    show: object
-    on_timeout: Any
-    idempotency_key: str | None
-    notify: Notify | None
-    remind_after: Duration | None
-    on_asked: Callable[[Event[Any]], object] | None
 
 
 @SyncAsync
@@ -702,7 +576,9 @@ class Tool:
     def of(cls, function: Callable[..., Any], options: Mapping[str, Any]) -> Tool:
         for option in options.keys() - ToolOptions.__optional_keys__:
             raise InvalidParameter(f"`requires_approval` has no option `{option}`. Check its spelling.")
-        for_event = {option: value for option, value in options.items() if option in EventOptions.__optional_keys__}
+        defaults = inspect.signature(new_event).parameters
+        for_event = {option: options.get(option, defaults[option].default) for option in EventOptions.__optional_keys__}
+        for_event["on_timeout"] = options.get("on_timeout", False)
         own = {option: value for option, value in options.items() if option not in for_event}
         own.setdefault("name", function.__name__)
         own.setdefault("prompt", (inspect.getdoc(function) or "Run this tool?").partition("\n\n")[0])
@@ -711,7 +587,7 @@ class Tool:
     def __post_init__(self) -> None:
         if inspect.isgeneratorfunction(self.function) or inspect.isasyncgenfunction(self.function):
             raise InvalidParameter(f"`{self.name}` is a generator, so it has no result to record. Return a list.")
-        if not isinstance(self.event_options.get("on_timeout", False), bool):
+        if not isinstance(self.event_options["on_timeout"], bool):
             raise InvalidParameter("`on_timeout` must be True to run the tool, or False to decline the call.")
         names = list(inspect.signature(self.function).parameters)
         for option, given in (("remember", self.remember), ("hide", self.hide)):

@@ -42,7 +42,7 @@ from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable
 if TYPE_CHECKING:
     from concurrent.futures import Future
 
-    from .._ask import Event
+    from .._event import Event
 
 T = TypeVar("T")
 

@@ -19,9 +19,9 @@ from typing import Any, Generic, TypeVar
 from pydantic import BaseModel, JsonValue
 from pydantic_core import PydanticSerializationError, to_json, to_jsonable_python
 
-from .._ask import Event, Labels
 from .._concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
 from .._content import store_attachments
+from .._event import Event, Labels
 from .._events.answers import Validate, run_validator
 from .._events.history import RequestHistory
 from .._events.links import FormLink

@@ -11,11 +11,11 @@ import json
 import logging
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .. import show
-from .._ask import Event, EventOptions, Tool, new_event, wait_or_close
 from .._concurrency import in_daemon_thread
+from .._event import Event, wait_or_close
 from .._flyte import context
 from .._forms.tool_arguments import Parameters, strings_in, to_stable_json
 from .._forms.validation import ROOT, label_from_name
@@ -27,6 +27,9 @@ from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswe
 from .requests import create_event, validate_key
 from .runtime import current_runtime
 from .terminal import READ_ONLY, print_message
+
+if TYPE_CHECKING:
+    from .._ask import Tool
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -168,8 +171,7 @@ class ToolCall:
                 spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
         self._spec = spec
         initial: Any = spec.initial and spec.initial.json
-        defaults = inspect.signature(new_event).parameters
-        options = {name: defaults[name].default for name in EventOptions.__optional_keys__} | dict(tool.event_options)
+        options = dict(tool.event_options)
         shown = await self._apply(options["show"]) if callable(options["show"]) else options["show"]
         attachments = [] if shown is None else list(shown) if isinstance(shown, (list, tuple)) else [shown]
         prompt = _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt

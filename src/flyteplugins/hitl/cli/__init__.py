@@ -18,8 +18,12 @@ class Group(click.RichGroup):
     """
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        from . import answer, doctor, questions, serve  # noqa: F401  # They add their commands.
+        from . import answer, doctor, questions, serve
 
+        for module in (answer, doctor, questions, serve):
+            for value in vars(module).values():
+                if isinstance(value, click.Command):
+                    self.add_command(value)
         return super().list_commands(ctx)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:

@@ -23,7 +23,6 @@ from .._storage.store import CLOCK_PATH, Clock, Store, StoreClock, SystemClock
 from .._text import clean_line
 from .._version import __version__
 from ..errors import HitlError, StoreRefused, StoreUnavailable
-from . import hitl
 from .questions import check_address, script_app
 from .session import ExitCode, Output, common_options, examples, find_store
 
@@ -57,7 +56,7 @@ class Finding:
     fix: str = ""
 
 
-@hitl.command(epilog=examples("flyte hitl doctor", "flyte hitl doctor --endpoint https://hitl.example.org"))
+@click.command(epilog=examples("flyte hitl doctor", "flyte hitl doctor --endpoint https://hitl.example.org"))
 @click.option(
     "--endpoint", metavar="URL", callback=check_address, help="Address of the app. Defaults to FLYTE_HITL_ENDPOINT."
 )

@@ -13,11 +13,10 @@ from .._flyte.context import open_store
 from .._settings import Settings
 from .._workflow.terminal import print_message
 from ..errors import HitlError
-from . import hitl
 from .session import Output, common_options, examples, find_store
 
 
-@hitl.command(epilog=examples("flyte hitl serve --store s3://my-bucket/hitl --host 0.0.0.0"))
+@click.command(epilog=examples("flyte hitl serve --store s3://my-bucket/hitl --host 0.0.0.0"))
 @click.option("--host", default="127.0.0.1", show_default=True, help="Address to listen on.")
 @click.option(
     "--port",

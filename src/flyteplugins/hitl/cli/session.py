@@ -37,7 +37,6 @@ from ..errors import (
     StoreUnavailable,
     TooManyAnswers,
 )
-from . import hitl
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -212,14 +211,14 @@ def examples(*lines: str) -> str:
 def command(
     name: str, *lines: str, code_if_interrupted: ExitCode = ExitCode.INTERRUPTED
 ) -> Callable[[Callable[..., Coroutine[Any, Any, None]]], click.Command]:
-    """Adds a command that works on an open store: a coroutine function whose first argument is the `Session`.
+    """Defines a command that works on an open store: a coroutine function whose first argument is the `Session`.
 
     Args:
         lines: Examples for its help.
         code_if_interrupted: The exit code after Ctrl-C. If it is `OK`, SIGTERM works like Ctrl-C.
     """
 
-    def add(function: Callable[..., Coroutine[Any, Any, None]]) -> click.Command:
+    def define(function: Callable[..., Coroutine[Any, Any, None]]) -> click.Command:
         @functools.wraps(function)
         def run(store: str | None, as_json: bool, **arguments: Any) -> None:
             output = Output(as_json=as_json, store=store)
@@ -237,6 +236,6 @@ def command(
                     raise
                 output.fail(HitlError(f"Can't write the output: {error.strerror}."))
 
-        return hitl.command(name, epilog=examples(*lines))(common_options(run))
+        return click.command(name, epilog=examples(*lines))(common_options(run))
 
-    return add
+    return define
