@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import getpass
+import os
 import re
 import signal
 import socket
@@ -115,7 +116,12 @@ def test_open_starts_the_browser_or_prints_the_link(
     request = asker.ask()
 
     def open_browser(url: str) -> bool:
-        opened.append(url)
+        assert "token" not in url  # Other users can see it.
+        if sys.platform == "linux" and os.getuid() == 0:  # Only root can act as one of them.
+            assert (
+                subprocess.run(["curl", "--silent", "--include", url], user="nobody", capture_output=True).stdout == b""
+            )
+        opened.append(httpx.get(url, timeout=20).headers["location"])
         return has_browser
 
     monkeypatch.setattr(webbrowser, "open", open_browser)

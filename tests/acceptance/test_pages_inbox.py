@@ -5,6 +5,7 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
@@ -38,10 +39,12 @@ def test_ten_questions_of_a_script_are_answered_in_one_tab_by_keyboard(
 
     with terminal_script(SCRIPTS / "ten_questions.py", home=tmp_path / "home") as script:
         start = address(script)
-        with watched_page(browser, start) as watched:
+        inbox = httpx.get(start, timeout=60).headers["location"]
+        with pytest.raises(httpx.TransportError):  # The address in the list of processes works only once.
+            httpx.get(start, timeout=60)
+        with watched_page(browser, inbox) as watched:
             page = watched.page
-            page.goto(start)
-            assert page.request.get(start).status == 404, "The address in the list of processes works only once."
+            page.goto(inbox)
             for number in range(1, 11):
                 expect(page).to_have_title(f"Question {number}")
                 tab_to(page, page.locator("#value"))

@@ -36,13 +36,11 @@ def create_app(
     *,
     settings: Settings | None = None,
     ended_runs: EndedRuns | None = None,
-    start_codes: dict[str, str] | None = None,
 ) -> FastAPI:
     """Creates the app for a store.
 
     Args:
         ended_runs: Closes the questions of ended Flyte runs when someone opens them. `None` leaves them open.
-        start_codes: The keys of inboxes that a browser may open once, by their code.
     """
     app = _App(
         title="Human-in-the-loop events for Flyte",
@@ -62,7 +60,6 @@ def create_app(
         service=service,
         settings=settings or Settings.from_environment(),
         ended_runs=ended_runs,
-        start_codes={} if start_codes is None else start_codes,
     )
     app.mount("/static", StaticFiles(), name="static")
     return app

@@ -1,4 +1,4 @@
-"""The app inside a script, so that people can answer without another process.
+"""The app inside a script, so that people can answer without another process, and how to open it in a browser.
 
 Loading the web framework takes half a second. So this module binds the port, and a thread loads the rest while the link
 is printed and opened. Connections wait in the kernel's queue in the meantime.
@@ -6,18 +6,25 @@ is printed and opened. Connections wait in the kernel's queue in the meantime.
 
 from __future__ import annotations
 
+import asyncio
 import os
 import secrets
 import socket
 import sys
 import threading
 import webbrowser
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+from urllib.parse import urlencode
 
+from .._concurrency import background, in_daemon_thread, in_thread, wait_for_event
 from .._events.service import Service
 from .._settings import Settings
 
 LOOPBACK = "127.0.0.1"
 
+_ESTABLISHED = "01"  # The state of an open connection. The kernel lists closed ones as root's.
 _START_SECONDS = 60.0  # How long a browser has to start.
 _STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
 
@@ -37,7 +44,6 @@ class EmbeddedApp:
             # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
             os.register_at_fork(after_in_child=self._listener.close)
         self._is_stopped = threading.Event()
-        self._start_codes: dict[str, str] = {}
         self._thread = threading.Thread(target=self._run, name="flyteplugins-hitl-app", daemon=True)
 
     @property
@@ -50,20 +56,9 @@ class EmbeddedApp:
             self._thread.start()
 
     def open_browser(self, inbox_key: str) -> None:
-        """Opens an inbox in the browser if a person started this process on a machine with a screen.
-
-        Other users can see the address in the list of processes, so it only works once, and only for this user.
-        """
+        """Opens an inbox in the browser if a person started this process on a machine with a screen."""
         if _has_screen():
-            code = secrets.token_urlsafe(16)
-            self._start_codes[code] = inbox_key
-            for wait, action, argument in (
-                (0, webbrowser.open, f"{self.endpoint}/start/{code}"),
-                (_START_SECONDS, lambda code: self._start_codes.pop(code, None), code),
-            ):
-                timer = threading.Timer(wait, action, [argument])
-                timer.daemon = True
-                timer.start()
+            background.submit(partial(open_link, f"{self.endpoint}/next?{urlencode({'inbox': inbox_key})}"))
 
     def stop(self) -> None:
         """Stops the app, after everyone whose answer was accepted has seen the page that says so."""
@@ -74,7 +69,46 @@ class EmbeddedApp:
     def _run(self) -> None:
         from .server import EmbeddedServer
 
-        EmbeddedServer(self._service, self._settings, self._is_stopped, self._start_codes).run([self._listener])
+        EmbeddedServer(self._service, self._settings, self._is_stopped).run([self._listener])
+
+
+async def open_link(url: str) -> bool:
+    """Opens a link in the browser, and returns whether that worked.
+
+    Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
+    """
+    path, is_open = f"/{secrets.token_urlsafe(16)}", asyncio.Event()
+
+    async def redirect(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(OSError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError):
+            ends = writer.get_extra_info("peername"), writer.get_extra_info("sockname")
+            if not await in_thread(_is_own_connection, *ends):
+                return
+            if (await reader.readuntil(b"\r\n\r\n")).startswith(f"GET {path} ".encode()) and not is_open.is_set():
+                writer.write(f"HTTP/1.1 303 See Other\r\nLocation: {url}\r\nContent-Length: 0\r\n\r\n".encode())
+                is_open.set()
+
+    with closing(await asyncio.start_server(redirect, LOOPBACK)) as server:
+        address = f"http://{LOOPBACK}:{server.sockets[0].getsockname()[1]}{path}"
+        return await in_daemon_thread(webbrowser.open, address) and await wait_for_event(is_open, _START_SECONDS)
+
+
+def _is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
+    """Whether a local connection comes from this user. Only Linux shows other users the addresses that you open."""
+    if sys.platform != "linux":
+        return True
+    # In the kernel's tables, `127.0.0.1:80` is `0100007F:0050`.
+    source, target = (
+        f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X}" for host, port in (client, server)
+    )
+    for table in ("tcp", "tcp6"):
+        with suppress(OSError):
+            for line in Path("/proc/net", table).read_text().splitlines()[1:]:
+                _, local, remote, state, _, _, _, user, *_ = line.split()
+                if local.endswith(source) and remote.endswith(target):
+                    # Root can read everything anyway, and forwards the browser's connections on WSL.
+                    return state == _ESTABLISHED and int(user) in (0, os.getuid())
+    return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
 
 
 def _has_screen() -> bool:

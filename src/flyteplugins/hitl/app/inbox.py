@@ -4,19 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import os
 import secrets
-import socket
-import sys
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Annotated, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
 from fastapi import APIRouter, Query
 from pydantic import BaseModel
-from starlette.exceptions import HTTPException
 from starlette.requests import HTTPConnection
 from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
@@ -282,35 +277,3 @@ async def _version(connection: HTTPConnection, only: InboxFilter) -> str:
     async with turn(connection, state_of(connection).limits.listings):
         request_ids = [each async for each in open_ids(state_of(connection).service, only)]
     return hashlib.sha256("".join(request_ids).encode()).hexdigest()[:16]
-
-
-@router.get("/start/{code}", include_in_schema=False)
-async def start(http_request: HttpRequest, code: str) -> RedirectResponse:
-    """Opens the inbox of a script, once and only for the script's user. Others can see the address in `ps`."""
-    codes = state_of(http_request).start_codes
-    # Root can read everything anyway, and forwards the browser's connections on WSL.
-    user = await in_thread(user_of_client, http_request) if code in codes else None
-    if code not in codes or (user and user != os.getuid()):
-        raise HTTPException(404)
-    return RedirectResponse(f"{base_of(http_request)}next?{urlencode({'inbox': codes.pop(code)})}", status_code=303)
-
-
-def user_of_client(connection: HTTPConnection) -> int | None:
-    """The ID of the user behind a connection from this machine, or `None` if it's unknown.
-
-    This only matters on Linux, where other users can see the addresses that you open.
-    """
-    if sys.platform != "linux":
-        return None
-    # In the kernel's tables, `127.0.0.1:80` is `0100007F:0050`.
-    client, server = (
-        f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X}"
-        for host, port in (connection.scope["client"], connection.scope["server"])
-    )
-    for table in ("tcp", "tcp6"):
-        with suppress(OSError):
-            for line in Path("/proc/net", table).read_text().splitlines()[1:]:
-                _, local, remote, _, _, _, _, user, *_ = line.split()
-                if local.endswith(client) and remote.endswith(server):
-                    return int(user)
-    return None

@@ -233,14 +233,11 @@ class EmbeddedServer(_Server):
 
     Args:
         is_stopped: Stops the server, after everyone whose answer was accepted has seen the page that says so.
-        start_codes: See `AppState`.
     """
 
-    def __init__(
-        self, service: Service, settings: Settings, is_stopped: threading.Event, start_codes: dict[str, str]
-    ) -> None:
+    def __init__(self, service: Service, settings: Settings, is_stopped: threading.Event) -> None:
         # Nobody signs in here, so a header with a name would come from the client itself.
-        app = create_app(service, settings=replace(settings, identity_header=None), start_codes=start_codes)
+        app = create_app(service, settings=replace(settings, identity_header=None))
         super().__init__(app)
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
         self._is_stopped = is_stopped

@@ -72,12 +72,10 @@ class AppState:
         ended_runs: Closes the questions of ended runs. `None` in the process of a workflow.
         unconfirmed: The questions with an accepted answer whose sender hasn't loaded the page that confirms it. A
             script on a laptop ends as soon as it has its answer, and the app with it, so the app waits for these first.
-        start_codes: The keys of inboxes that a browser may open once, by their code.
     """
 
     service: Service
     settings: Settings
-    start_codes: dict[str, str]
     instance: str = field(default_factory=lambda: secrets.token_hex(8))
     ended_runs: EndedRuns | None = None
     unconfirmed: set[str] = field(default_factory=set)

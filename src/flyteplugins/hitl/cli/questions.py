@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import re
 import shlex
-import webbrowser
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from dataclasses import asdict, dataclass
@@ -22,7 +21,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from .._concurrency import in_thread, run_sync
+from .._concurrency import run_sync
 from .._events.answers import Check, format_errors
 from .._events.inbox import OpenRequests, deliveries_of, open_requests
 from .._events.links import ALL_RUNS, FormLink, Links
@@ -38,6 +37,7 @@ from .._text import clean, clean_line, quoted
 from .._types import Status
 from .._workflow.runtime import endpoint_path, last_endpoint
 from .._workflow.terminal import format_call, short_answer, why_not_shown
+from ..app.embedded import open_link
 from ..errors import HitlError, InvalidParameter, RequestNotFound, StoreUnavailable
 from .session import ExitCode, Output, Session, command
 
@@ -313,11 +313,11 @@ async def open_(session: Session, request_id: str, endpoint: str | None) -> None
     """Open a question's form in your browser."""
     request = await find_request(session, request_id)
     url = await _form_url(session, request, endpoint)
-    is_open = await in_thread(webbrowser.open, url)
+    is_open = await open_link(url)
     if session.output.as_json:
         session.output.print_json({"request_id": request.request_id, "url": url, "is_open": is_open})
     elif not is_open:
-        session.output.note("No browser was found. Open this link:")
+        session.output.note("Could not open a browser. Open this link:")
         session.output.print(url)
 
 
