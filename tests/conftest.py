@@ -47,9 +47,9 @@ def s3_server() -> Iterator[RunningStore]:
         yield store
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def seaweedfs_server() -> Iterator[RunningStore]:
-    """An S3-compatible server that keeps objects on disk."""
+    """An S3-compatible server that keeps objects on disk. It ends with the module, because it's never idle."""
     with seaweedfs() as store:
         yield store
 

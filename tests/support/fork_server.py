@@ -1,7 +1,7 @@
 """Start Python processes four times as fast.
 
 The tests start hundreds of scripts. Each one is a fork of a server process that has already imported Flyte and other
-libraries. It imports this package itself. To test imports, or how Python starts, use `subprocess` instead.
+libraries. Each fork imports this package, as a script would. To test imports or how Python starts, use `subprocess`.
 
 `python -m tests.support.fork_server FD` runs the server.
 """
