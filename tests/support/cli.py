@@ -24,8 +24,8 @@ COMMAND = (sys.executable, "-m", MODULE)
 
 
 def cli_environment(**more: str) -> dict[str, str]:
-    """Returns the environment variables, without those that configure Flyte."""
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("FLYTE")}
+    """Returns the environment variables, without those that configure Flyte or turn off buffering."""
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(("FLYTE", "PYTHONUNBUFFERED"))}
     return {**kept, "NO_PROXY": "127.0.0.1", **more}
 
 

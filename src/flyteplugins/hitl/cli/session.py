@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import functools
 import json
@@ -234,6 +235,9 @@ def command(
             except OSError as error:
                 if error.errno != errno.ENOSPC:
                     raise
+                # Otherwise, Python would try to write the rest at exit, and report the error again.
+                with contextlib.suppress(OSError):
+                    sys.stdout.close()
                 output.fail(HitlError(f"Can't write the output: {error.strerror}."))
 
         return click.command(name, epilog=examples(*lines))(common_options(run))
