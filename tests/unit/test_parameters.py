@@ -76,7 +76,7 @@ def test_times_are_seconds_or_timedeltas(given_time: object, seconds: float) -> 
 )
 @pytest.mark.parametrize("parameter", ["timeout_seconds", "poll_interval_seconds"])
 def test_an_impossible_time_is_an_error(parameter: str, given_time: object) -> None:
-    with pytest.raises(InvalidParameter, match=f"`{parameter}=.*Pass seconds above zero"):
+    with pytest.raises(InvalidParameter, match=f"`{parameter}=.*Pass a positive number of seconds"):
         ask(**{parameter: given_time})
 
 

@@ -1,4 +1,4 @@
-"""The functions that ask people, and `requires_approval` for the tools of agents."""
+"""The functions that ask people, and `requires_approval` for agent tools."""
 
 from __future__ import annotations
 
@@ -487,7 +487,7 @@ async def new_review(*arguments: Any, **options: Any) -> Event[list[Any]]:
     return await ask_for_review(**given.arguments)
 
 
-# Tools of agents
+# Agent tools
 
 
 class ToolOptions(EventOptions, total=False):

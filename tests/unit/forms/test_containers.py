@@ -48,7 +48,7 @@ class TestObject:
         assert self.plan.answer.from_json(self.plan.parse_form(form)) == Plan("x", 1, Address("Elm", 5, "back"))
 
     def test_missing_form_fields(self) -> None:
-        missing = "This field is missing. To leave it empty, send it with an empty text."
+        missing = "This field is missing. To leave it empty, send an empty string."
 
         assert self.plan.form_errors({"value.name": "x"}) == {
             "hours": "This field is missing. Fill it in.",

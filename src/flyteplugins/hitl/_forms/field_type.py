@@ -61,7 +61,7 @@ class FormEntries:
     def require(self, name: str) -> None:
         """Checks that a field was sent, even if it's empty."""
         if name not in self._texts:
-            raise InvalidValue("This field is missing. To leave it empty, send it with an empty text.")
+            raise InvalidValue("This field is missing. To leave it empty, send an empty string.")
 
     def skip(self, name: str) -> None:
         """Ignores everything inside a field, such as the fields of a union type that wasn't selected."""

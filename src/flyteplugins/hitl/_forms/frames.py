@@ -305,7 +305,7 @@ def _encode(value: object) -> bytes:
 
 
 def _encode_cells(cells: Iterable[Cell]) -> bytes:
-    """Writes a JSON list in which every second line is a block of cells that can be decoded separately."""
+    """Writes a JSON list in which every other line is a block of cells that can be decoded separately."""
     values = list(cells)
     blocks = (values[start : start + _BLOCK_CELLS] for start in range(0, len(values), _BLOCK_CELLS))
     return b"[%b]" % b",".join(b"\n%b\n" % _encode(block)[1:-1] for block in blocks)

@@ -487,7 +487,7 @@ def to_pydantic_type(annotation: Any, within: frozenset[Any] = frozenset()) -> A
     return Union[shown] if origin in (Union, UnionType) else origin[shown]  # noqa: UP007
 
 
-_CONVERTED = "flyteplugins.hitl._types"
+_CONVERTED = "flyteplugins.hitl"
 """The `__module__` of `TypedDict`s that were already converted."""
 
 

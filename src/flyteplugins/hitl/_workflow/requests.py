@@ -387,8 +387,9 @@ def _validate_text(parameter: str, value: object, limit: int) -> str:
 
 
 def _validate_seconds(parameter: str, value: object) -> float:
-    others = "a timedelta, or None for no limit" if parameter == "timeout_seconds" else "or a timedelta"
-    fix = f"Pass seconds above zero, {others}."
+    fix = "Pass a positive number of seconds or a timedelta."
+    if parameter == "timeout_seconds":
+        fix += " For no limit, pass None."
     if isinstance(value, bool) or not isinstance(value, (int, float, timedelta)):
         raise InvalidParameter(f"`{parameter}={short_repr(value)}` is {type_of(value)}. {fix}")
     try:

@@ -176,7 +176,7 @@ class Runtime(ABC):
         """Waits until a request is closed."""
 
     def abandon(self, request: Request, holder: object = None) -> None:  # noqa: B027
-        """Gives up a question whose caller was canceled, and has no event to wait with again."""
+        """Gives up on a question because its caller was canceled and can't wait for it again."""
 
 
 class ProcessRuntime(Runtime):

@@ -463,7 +463,7 @@ def format_outcome(request: Request, response: Response, now: datetime, *, is_ea
         is_earlier: Whether it ended before this process asked.
     """
     name, at = f"“{clean_line(request.question.name)}”", _format_time(response.responded_at, now)
-    value = (short_answer(request, response) or "an empty text") if response.has_value(request) else ""
+    value = (short_answer(request, response) or "(empty)") if response.has_value(request) else ""
     if response.status == "completed":
         by = f"{clean_line(response.responder)}, {at}" if response.responder else at
         before = " before. Using the earlier answer" if is_earlier else ""

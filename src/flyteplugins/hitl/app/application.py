@@ -135,7 +135,7 @@ _PIECE_BYTES = 64 * 1024
 
 
 class BufferingMiddleware:
-    """Sends replies after the app is done, except streams, so that slow clients take neither its turns nor memory."""
+    """Sends replies after the app is done, except streams, so that slow clients don't tie up slots or memory."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app

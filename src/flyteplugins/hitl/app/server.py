@@ -221,7 +221,7 @@ class _StandaloneServer(_Server):
 
 
 def _memory_bytes() -> int:
-    """The memory that this process uses, or 0 on other systems than Linux."""
+    """The memory that this process uses, or 0 on systems other than Linux."""
     try:
         return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
     except OSError:

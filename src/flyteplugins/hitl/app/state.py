@@ -51,7 +51,7 @@ class Limits:
     """
 
     def __init__(self) -> None:
-        self.requests: Counter[str] = Counter()  # Those that are running, by owner.
+        self.requests: Counter[str] = Counter()  # Running requests, by owner.
         self.max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
         self.reads = Slots(4)  # Each has a stored answer in memory.
         self.answers = Slots(4)
