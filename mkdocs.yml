@@ -78,7 +78,7 @@ nav:
       - Restarts: how-to/restarts.md
       - Validate answers: how-to/validate-answers.md
   - Answer:
-      - Get people's attention: how-to/notifications.md
+      - Notifications: how-to/notifications.md
       - The inbox: how-to/inbox.md
       - In the terminal: how-to/answer-in-the-terminal.md
       - On the command line: how-to/answer-on-the-command-line.md
@@ -104,6 +104,6 @@ nav:
       - Flyte: explanation/flyte.md
       - Libraries: explanation/libraries.md
   - Migrate:
-      - "Conditions: use them together": conditions.md
+      - Flyte conditions: conditions.md
       - Moving from conditions: moving-from-conditions.md
       - Moving from 2.x: moving-from-2x.md
