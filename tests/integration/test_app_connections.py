@@ -91,6 +91,9 @@ def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path
         b"GET /health HTTP/1.1\r\n" + b"X: x\r\n" * 1_000 + b"\r\n",
         b"GET /health HTTP/1.1\r\nCookie: " + b"x=x;" * 1_000 + b"\r\n\r\n",
         b"GET /health?" + b"x&" * 1_000 + b" HTTP/1.1\r\n\r\n",
+        b"GET /static" + b"/" * 1_000 + b"static/app.js HTTP/1.1\r\n\r\n",
+        b"GET /health?" + b"%" * 5_000 + b" HTTP/1.1\r\n\r\n",
+        b"GET /health HTTP/1.1\r\nCookie: x=" + b"\\" * 5_000 + b"\r\n\r\n",
     ],
     ids=[
         "a long header",
@@ -100,6 +103,9 @@ def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path
         "many headers",
         "many cookies",
         "many parameters",
+        "many slashes",
+        "many escapes in the address",
+        "many escapes in a cookie",
     ],
 )
 def test_oversized_head_is_rejected(app: LocalApp, sent: bytes) -> None:
@@ -107,6 +113,12 @@ def test_oversized_head_is_rejected(app: LocalApp, sent: bytes) -> None:
     assert reply.count(b"HTTP/1.1") <= 2
     assert b"200 OK" not in reply
     assert httpx.get(f"{app.endpoint}/health").status_code == 200
+
+
+@pytest.mark.parametrize(("size", "reply"), [(1, b"too many chunks"), (256, b"isn't valid JSON")])
+def test_many_chunks_must_not_be_tiny(app: LocalApp, size: int, reply: bytes) -> None:
+    head = b"POST /submit/json HTTP/1.1\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"
+    assert reply in reply_to(app, head + b"%x\r\n%b\r\n" % (size, b"x" * size) * 2_000 + b"0\r\n\r\n")
 
 
 def test_client_can_send_the_next_request_right_after_an_empty_reply(app: LocalApp) -> None:

@@ -49,7 +49,11 @@ SILENT_SECONDS = 15.0
 """A client that sends and reads nothing is disconnected after one or two of these periods."""
 
 _MAX_HEAD_BYTES = 64 * 1024
-_MAX_HEAD_PARTS = 500  # Headers, cookies and query parameters. Each takes 200 bytes of memory, however short it is.
+_MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
+_ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
+
+_FREE_CHUNKS = 1_000
+_MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
 
 _GARBAGE_BYTES = 32 * 1024 * 1024
 _M_MMAP_THRESHOLD = -3  # From glibc's `malloc.h`.
@@ -63,7 +67,8 @@ class Connection(HttpToolsProtocol):
 
     active_at = 0.0
     _head_bytes = 0
-    _head_parts = 0
+    _head_parts = 0.0
+    _chunks_left = 0.0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -88,18 +93,18 @@ class Connection(HttpToolsProtocol):
         if not self._has_replied():
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
-        self._head_parts = 0
+        self._head_parts, self._chunks_left = 0, _FREE_CHUNKS
         super().on_message_begin()
 
     def on_url(self, url: bytes) -> None:
-        self._count_parts(url.count(b"&"))
+        self._count_parts(url.count(b"&") + url.count(b"/") + url.count(b"%") / _ESCAPES_PER_PART)
         super().on_url(url)
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        self._count_parts(1 + value.count(b";"))
+        self._count_parts(1 + value.count(b";") + value.count(b"\\") / _ESCAPES_PER_PART)
         super().on_header(name, value)
 
-    def _count_parts(self, count: int) -> None:
+    def _count_parts(self, count: float) -> None:
         self._head_parts += count
         if self._head_parts > _MAX_HEAD_PARTS:
             raise ValueError("too many headers, cookies or query parameters")
@@ -108,7 +113,14 @@ class Connection(HttpToolsProtocol):
         self._head_bytes = 0
         super().on_headers_complete()
 
+    def on_chunk_header(self) -> None:
+        self._chunks_left -= 1
+        if self._chunks_left < 0:
+            self.send_400_response(f"The body has too many chunks. Send at least {_MIN_CHUNK_BYTES} bytes in each.")
+            raise ValueError("too many chunks")
+
     def on_body(self, body: bytes) -> None:
+        self._chunks_left += len(body) / _MIN_CHUNK_BYTES
         self._head_bytes = 0
         super().on_body(body)
 
@@ -197,6 +209,8 @@ class _StandaloneServer(_Server):
             libc.mallopt(_M_MMAP_THRESHOLD, 1024 * 1024)
         # After each system call, the event loop waits this long for a busy thread. The default is 5 ms.
         sys.setswitchinterval(0.0005)
+        # Otherwise, collections take most of the time of parsing JSON, which blocks all threads.
+        gc.set_threshold(100_000)
         gc.freeze()  # Otherwise, each collection would go through all imported libraries.
         await super().startup(sockets)
         if self._service is not None:
