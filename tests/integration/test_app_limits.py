@@ -8,6 +8,7 @@ import resource
 import selectors
 import socket
 import sys
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
@@ -23,8 +24,8 @@ from flyte.io import File
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from tests.support.pages import Page, parse_problem
-from tests.support.proxies import Fault, matching
-from tests.support.sites import ALWAYS, UNKNOWN_ID, FaultySite, Question, Site, running_site
+from tests.support.proxies import Fault, fault_proxy, matching
+from tests.support.sites import ALWAYS, UNKNOWN_ID, FaultySite, Question, Site, local_app, running_site
 from tests.support.stores import RunningStore, use_env
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
@@ -164,6 +165,33 @@ def test_long_decisions_of_many_reviews_do_not_stay_in_memory(site: Site) -> Non
     assert reset_peak_memory(site) - before < 100 * MB
 
 
+def test_deeply_nested_decisions_are_not_inflated(site: Site) -> None:
+    link = site.review(range(5), dict[str, Any])
+    value = {"deep": json.loads("[" * 60 + "0," * 40_000 + "0" + "]" * 60)}
+    body = {"request_id": link.request_id, "token": link.token, "decisions": [{"items": [*range(5)], "value": value}]}
+    assert site.client.post("/review/progress", json=body).status_code == 200
+    [record] = Path(site.store, "progress", link.request_id).glob("*.json")
+    assert record.stat().st_size < MB
+    assert 100_000 < len(site.client.get(f"/review/{link.request_id}/items?token={link.token}").content) < 200_000
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_inbox_does_not_keep_the_values_of_its_questions(site: Site) -> None:
+    options = {"run_name": "long", "on_timeout": "😀" + "x" * MB, "max_characters": 2 * MB}
+    links = [site.ask(str, name=f"question {number}", **options) for number in range(16)]
+    before = reset_peak_memory(site)
+    assert "Question 15" in site.client.get("/", params={"inbox": site.inbox_key(links[0])}).text
+    assert memory_of(site) - before < 45 * MB
+
+
+def test_head_does_not_read_an_uploaded_file(site: Site) -> None:
+    link = site.ask(File)
+    upload = site.client.post(f"/upload/{link.request_id}?token={link.token}", content=b"abc").json()["upload"]
+    Path(site.store, "uploads", link.request_id, upload).unlink()
+    reply = site.client.head(f"/upload/{link.request_id}/{upload}?token={link.token}")
+    assert (reply.status_code, reply.headers["content-length"]) == (200, "3")
+
+
 def test_decisions_share_the_time_for_patterns(site: Site) -> None:
     slow = Annotated[str, Field(pattern=re.compile("^(a+)+$|!"))]
     link = site.review(range(500), slow)
@@ -240,6 +268,21 @@ def test_one_client_cannot_take_all_connections(broken: FaultySite, call: str, h
         assert site.client.get(other.form_url).status_code == 200
         assert site.send_json(other, "x" * 100_000).status_code == 200
         broken.proxy.clear()
+
+
+def test_bodies_are_not_parsed_before_their_turn(broken: FaultySite) -> None:
+    def post(body: str) -> socket.socket:
+        return begun(broken.site, f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+
+    broken.proxy.fail(matching("GET", "b" * 10), Fault.delay(60), ALWAYS)
+    with post(json.dumps({"request_id": "b" * 26, "value": 1})):
+        while not any("b" * 10 in path for _, path in broken.proxy.requests):
+            time.sleep(0.01)
+        with post("not JSON" * 1_000) as waiting, selectors.DefaultSelector() as replies:
+            replies.register(waiting, selectors.EVENT_READ)
+            assert not replies.select(0.3)
+            broken.proxy.clear()
+            assert waiting.recv(12) == b"HTTP/1.1 400"
 
 
 def test_many_people_can_open_one_link_at_once(site: Site) -> None:
@@ -376,21 +419,35 @@ def test_simultaneous_requests_share_a_large_question(site: Site) -> None:
     assert memory_of(site) - before < 100 * MB
 
 
-def test_slow_senders_of_files_do_not_block_others(site: Site) -> None:
-    slow, link = site.ask(File), site.ask(File)
+@pytest.mark.parametrize("is_short", [True, False], ids=["short form, same question", "long form, other question"])
+def test_slow_senders_of_files_do_not_block_others(site: Site, is_short: bool) -> None:
+    slow = site.ask(File)
+    link, content = (slow, b"content") if is_short else (site.ask(File), b"x" * MB)
     with ExitStack() as senders:
         for _ in range(5):
             senders.enter_context(begun_form(site, slow))
         fields = {"request_id": link.request_id, "token": link.token}
-        reply = site.client.post("/submit", params=fields, data=fields, files={"value": b"content"})
+        reply = site.client.post("/submit", params=fields, data=fields, files={"value": content}, timeout=30)
         assert reply.status_code == 303
+
+
+def test_upload_works_if_the_store_fails_to_send_the_key_once(s3_server: RunningStore) -> None:
+    with (
+        fault_proxy(s3_server.port) as proxy,
+        use_env(proxy.environment(s3_server)),
+        local_app(s3_server.fresh()) as app,
+    ):
+        link = app.ask(File)
+        proxy.fail(matching("GET", "signing.json"), Fault.status(403), 1)
+        reply = httpx.post(f"{app.endpoint}/upload/{link.request_id}?token={link.token}", content=b"x", timeout=30)
+        assert reply.status_code == 201
 
 
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})
     head = f"POST /submit?{query} HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=b\r\n"
-    return begun(site, f"{head}Content-Length: 1000\r\n\r\n--b\r\n".encode())
+    return begun(site, f"{head}Content-Length: {MB}\r\n\r\n--b\r\n".encode())
 
 
 def begun_upload(site: Site, link: Question, size: int) -> socket.socket:

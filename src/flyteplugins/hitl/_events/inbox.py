@@ -115,12 +115,14 @@ class InboxFilter:
         own: IDs of questions to list as well.
         after: Only list questions after this one.
         matches: Whether to list a question.
+        is_brief: Whether to list open questions as `Request.brief`.
     """
 
     scope: str = ALL_RUNS
     own: frozenset[str] = frozenset()
     after: Request | None = None
     matches: Callable[[Request], bool] | None = None
+    is_brief: bool = False
 
     def request_id(self, name: str) -> str | None:
         """The ID of the request of a marker, if its run is in scope."""
@@ -173,6 +175,7 @@ async def _read(service: Service, request_id: str, only: InboxFilter) -> Request
     """Reads the question of a marker. If it is closed, moves the marker."""
     try:
         request = await service.request(request_id)
+        request = request.brief() if only.is_brief else request
         if only.matches is not None and not only.matches(request):
             return None
         response = await service.response(request)

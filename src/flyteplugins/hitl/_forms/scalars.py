@@ -384,10 +384,16 @@ class JsonType(TextType):
         return content
 
     def to_text(self, value: JsonValue) -> str:
-        return json.dumps(value, indent=2, ensure_ascii=False)
+        # Indenting a deeply nested value can make it 100 times as long.
+        return json.dumps(value, indent=2 if _is_shallow(value) else None, ensure_ascii=False)
 
     def hint(self) -> str:
         return 'JSON: text in double quotes, true, false, null, numbers, [lists] and {"objects": 1}.'
+
+
+def _is_shallow(value: JsonValue, levels: int = 12) -> bool:
+    parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return levels >= 0 and all(_is_shallow(each, levels - 1) for each in parts)
 
 
 # Dates, times and durations

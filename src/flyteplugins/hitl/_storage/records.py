@@ -10,6 +10,7 @@ from datetime import datetime, timezone
 from typing import Annotated, Any, Literal, TypeVar
 
 from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, JsonValue, ValidationError
+from pydantic_core import to_json
 
 from .._types import Channel, Status
 from ..errors import DamagedRecord, FieldError
@@ -22,6 +23,8 @@ origins share them, nothing breaks."""
 
 
 RUN_ID_CHARACTERS = 20
+
+_MAX_INDENTED_BYTES = 16 * 1024
 
 
 def origin_part(request_id: str) -> str:
@@ -70,8 +73,9 @@ class Record(Frozen):
     nonce: NonEmpty
 
     def to_bytes(self) -> bytes:
-        """The record as UTF-8 JSON, indented for people."""
-        return self.model_dump_json(indent=2).encode()
+        """The record as UTF-8 JSON, indented for people if it's short. Indenting can make it 100 times as long."""
+        content = to_json(self)
+        return content if len(content) > _MAX_INDENTED_BYTES else to_json(self, indent=2)
 
     def belongs_at(self, path: str) -> bool:
         """Whether the path is right for this record. Detects records copied from another request."""
@@ -263,6 +267,11 @@ class Request(RequestRecord):
     def belongs_at(self, path: str) -> bool:
         response_path = rf"{path_by_origin('responses', self.request_id)}\.[a-z2-7]+\.json"
         return super().belongs_at(path) and re.fullmatch(response_path, self.response_path) is not None
+
+    def brief(self) -> Request:
+        """A copy for lists, without the values that may have megabytes. Never use it to answer or to time out."""
+        question = self.question.model_copy(update={"initial": None, "on_timeout": None})
+        return self.model_copy(update={"question": question})
 
     def is_past_deadline(self, now: datetime) -> bool:
         return self.deadline is not None and now >= self.deadline

@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 
-from .._concurrency import with_timeout
+from .._concurrency import in_thread, with_timeout
 from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE, Credentials
 from .._forms.form import Form
@@ -132,7 +132,7 @@ async def submit_json(http_request: HttpRequest, http_response: HttpResponse) ->
     if form.takes_secrets and body.idempotency_key:
         # The reply must not reveal whether a repeated secret is the same, so the message has to fit both cases.
         message = "The first answer with this `idempotency_key` was accepted. The workflow will continue with that one."
-    value = form.mask_secrets(result.value)
+    value = await in_thread(form.mask_secrets, result.value)
     return SavedAnswer(
         request_id=request_id, status=Status(result.status), data_type=data_type, value=value, message=message
     )
@@ -172,7 +172,7 @@ async def status(
     if response is not None:
         outcome = Outcome.model_validate(response, from_attributes=True)
         if response.has_value(request):
-            outcome.value = Form(request.question.answer_schema).mask_secrets(response.value)
+            outcome.value = await in_thread(Form(request.question.answer_schema).mask_secrets, response.value)
     answer_check = None
     if check is not None:
         answer_check = AnswerCheck(

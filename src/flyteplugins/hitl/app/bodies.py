@@ -236,6 +236,7 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 
 # Bodies
 
+_TINY_BYTES = 2 * 1024  # Parsing these takes about a millisecond at most.
 _SMALL_BYTES = 64 * 1024  # Larger bodies may take a second to validate.
 _SMALL_PARTS = 2_000  # Once parsed, each value takes up to 200 bytes, however short it is.
 
@@ -264,9 +265,7 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
     async with _spool_body(http_request) as content:
         size = content.seek(0, os.SEEK_END)
         content.seek(0)
-        is_large = size > _SMALL_BYTES or sum(map(content.read().count, b"[{,&")) > _SMALL_PARTS
-        content.seek(0)
-        if not is_large:
+        if size <= _TINY_BYTES:
             body = await parse(content)
             admit(http_request, await owner_of(http_request, body.request_id, body.credentials))
             await take_turn(http_request, limits.answers)
@@ -275,11 +274,16 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
         ends = content.read(_END_BYTES)
         content.seek(max(0, size - _END_BYTES))
         ends = content.read() + ends
-        content.seek(0)
         admit(http_request, await _owner_in(http_request, dict(_CREDENTIALS.findall(ends.decode("latin-1")))))
         await take_turn(http_request, limits.answers)
-        await take_turn(http_request, limits.large_bodies)
-        return await parse(content)
+        content.seek(0)
+        if size > _SMALL_BYTES or sum(map(content.read().count, b"[{,&")) > _SMALL_PARTS:
+            await take_turn(http_request, limits.large_bodies)
+        content.seek(0)
+        body = await parse(content)
+        # Otherwise, someone could hide their credentials to get the further turns of two owners.
+        http_request.state.owner = await owner_of(http_request, body.request_id, body.credentials)
+        return body
 
 
 async def _owner_in(http_request: HttpRequest, fields: Mapping[str, str]) -> str:
@@ -333,6 +337,7 @@ _MARKER = "secret"  # The form field that lists the names of secret fields.
 _MAX_ERRORS = 10
 _MAX_FIELDS = MAX_FORM_FIELDS + len(ReviewForm.text_fields())  # With the token, the comment and so on.
 _CHUNK_BYTES = 256 * 1024
+_PARSE_BYTES = 16 * 1024  # Starlette parses on the event loop, which takes up to 10 ms for this much.
 
 
 def _form_body(kind: type[FormT], pairs: Iterable[Pair]) -> FormT:
@@ -415,7 +420,7 @@ async def _parse_multipart(
     http_request: HttpRequest, content: IO[bytes], max_files: int
 ) -> tuple[list[Pair], list[FilePart]]:
     async def chunks() -> AsyncGenerator[bytes, None]:
-        while chunk := await in_thread(content.read, _CHUNK_BYTES):
+        while chunk := await in_thread(content.read, _PARSE_BYTES):
             yield chunk
 
     max_body_bytes = state_of(http_request).settings.max_body_bytes
@@ -441,12 +446,14 @@ async def _read_form_with_files(
     kind: type[FormT], http_request: HttpRequest, request: Request, *, is_visible: bool
 ) -> FormT:
     max_upload_bytes, limits = state_of(http_request).settings.max_upload_bytes, state_of(http_request).limits
-    # Until the reply is sent, because parsed forms must not pile up in memory.
-    await take_turn(http_request, limits.file_forms)
+    # The page's script uploads files separately, and its short forms must not wait for slow senders.
+    if not 0 < declared_length(http_request) <= _SMALL_BYTES:
+        # Until the reply is sent, because parsed forms must not pile up in memory.
+        await take_turn(http_request, limits.file_forms)
     async with _spool_body(http_request, max_upload_bytes) as content, turn(http_request, limits.parsed_file_forms):
         pairs, files = await _parse_multipart(http_request, content, _MAX_FILES)
         try:
-            body = _form_body(kind, pairs)
+            body: FormT = await in_thread(_form_body, kind, pairs)
             if body.request_id != request.request_id:
                 raise MalformedBody("The form and its address are for different questions. Reload the page.")
             http_request.state.attempt = FormAttempt(body=body, request=request if is_visible else None)

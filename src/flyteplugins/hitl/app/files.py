@@ -238,12 +238,8 @@ async def attachment(
     if part is not None:
         headers["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{stored.size}"
     status = 200 if part is None else 206
-    if http_request.scope.get(HEAD_ONLY):
-        return HttpResponse(status_code=status, headers=headers)
     chunks = Blobs(state_of(http_request).service.store).stream(stored.digest, sent.start, sent.stop)
-    return StreamingResponse(
-        await _start_download(http_request, chunks, number or 0), status_code=status, headers=headers
-    )
+    return await _download(http_request, chunks, headers, status, number or 0)
 
 
 @router.get(
@@ -258,17 +254,28 @@ async def table(http_request: HttpRequest, request: _RequestByTokenOrKey) -> Htt
     if stored is None:
         raise AttachmentNotFound("This question has no table to edit. Open its form.")
     chunks = Blobs(state_of(http_request).service.store).stream(stored.digest, 0, stored.size)
-    headers = {**_HEADERS, "Content-Length": str(stored.size), "Accept-Ranges": "none"}
-    return StreamingResponse(await _start_download(http_request, chunks), media_type=stored.media_type, headers=headers)
+    headers = {
+        **_HEADERS,
+        "Content-Length": str(stored.size),
+        "Content-Type": stored.media_type,
+        "Accept-Ranges": "none",
+    }
+    return await _download(http_request, chunks, headers)
 
 
-async def _start_download(
-    connection: HTTPConnection, chunks: AsyncIterable[bytes], number: int = 0
-) -> AsyncIterable[bytes]:
+async def _download(
+    connection: HTTPConnection,
+    chunks: AsyncIterable[bytes],
+    headers: dict[str, str],
+    status: int = 200,
+    number: int = 0,
+) -> HttpResponse:
     """Reads the first chunk while the app can still reply with an error. A page may load several files at once."""
+    if connection.scope.get(HEAD_ONLY):
+        return HttpResponse(None, status, headers)
     async with turn(connection, state_of(connection).limits.downloads, number % _READS_AT_ONCE):
         _, chunks = await peek(chunks)
-    return chunks
+    return StreamingResponse(chunks, status, headers)
 
 
 def _stored_file(request: Request, number: int | None, file: int | None) -> StoredFile:
@@ -371,6 +378,6 @@ async def download(http_request: HttpRequest, request: RequestByTokenOrPath, upl
         "Content-Disposition": f"attachment; filename*=UTF-8''{quote(record.name, safe='')}",
         "Content-Length": str(record.size),
         "Content-Security-Policy": "default-src 'none'; sandbox",
+        "Content-Type": UNKNOWN_TYPE,
     }
-    chunks = await _start_download(http_request, uploads.content(record))
-    return StreamingResponse(chunks, media_type=UNKNOWN_TYPE, headers=headers)
+    return await _download(http_request, uploads.content(record), headers)

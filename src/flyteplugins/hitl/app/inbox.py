@@ -17,15 +17,16 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 
 from .._concurrency import in_thread
-from .._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_ids, open_requests, requests_in_message
+from .._events.inbox import InboxFilter, closed_requests, open_ids, open_requests, requests_in_message
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, is_derived_key
+from .._forms.form import Form
 from .._storage.records import Request, Response
 from .._text import truncate
 from .._types import SEALED
 from .._version import __version__
 from ..errors import AccessDenied, DamagedRecord, RequestNotFound
 from .bodies import Access
-from .rendering import base_of, format_answer, markup, render
+from .rendering import base_of, markup, render
 from .state import admit, proof_of_app, responder_of, state_of, take_turn, turn
 
 router = APIRouter(default_response_class=HTMLResponse)
@@ -58,13 +59,13 @@ class Inbox:
         key: The key in its links, or `all` for people who are signed in.
         only: Selects its questions.
         later: The last question that the reader wants to answer later. The earlier ones are skipped, too.
-        answered: The question that the reader has just answered, and its outcome.
+        answered: The question that the reader has just answered, its outcome, and the answer as a short text.
     """
 
     key: str
     only: InboxFilter
     later: Request | None = None
-    answered: tuple[Request, Response] | None = None
+    answered: tuple[Request, Response, str] | None = None
 
     @property
     def query(self) -> str:
@@ -128,11 +129,8 @@ def to_next_question(connection: HTTPConnection, answered: str) -> RedirectRespo
     return RedirectResponse(f"{base_of(connection)}next?{query}", status_code=303)
 
 
-async def current_inbox(connection: HTTPConnection, *, takes_turn: bool = True) -> Inbox | None:
+async def current_inbox(connection: HTTPConnection) -> Inbox | None:
     """Returns the inbox that a page belongs to, or `None` if it was opened without one.
-
-    Args:
-        takes_turn: Whether to wait for a turn before reading the last answer. A request can only have one turn.
 
     Raises:
         AccessDenied: The key is wrong, or the person has to sign in.
@@ -141,18 +139,25 @@ async def current_inbox(connection: HTTPConnection, *, takes_turn: bool = True) 
     key = _given_key(connection)
     if state.settings.identity_header is not None and key in (None, ALL_RUNS):
         admit(connection, f"inbox of {responder_of(connection)}")
-        key, only = ALL_RUNS, ALL_QUESTIONS
+        key, only = ALL_RUNS, InboxFilter(is_brief=True)
     elif key is None:
         return None
     else:
         only = await _filter_for_scope(connection, (await state.service.links()).inbox_scope(key))
-    later = await _request(connection, only, given.get("later"))
-    answered = await _request(connection, only, given.get("answered"))
-    if answered is not None and takes_turn:
-        await take_turn(connection, state.limits.reads)
-    response = None if answered is None else await state.service.response(answered)
-    pair = None if answered is None or response is None else (answered, response)
-    return Inbox(key=key, only=only, later=later, answered=pair)
+    if "later" not in given and "answered" not in given:
+        return Inbox(key=key, only=only)
+    async with turn(connection, state.limits.listings):
+        later = await _request(connection, only, given.get("later"))
+        answered = await _request(connection, only, given.get("answered"))
+        response = None if answered is None else await state.service.response(answered)
+        summary = None if answered is None or response is None else await in_thread(_summarize, answered, response)
+    return Inbox(key=key, only=only, later=later and later.brief(), answered=summary)
+
+
+def _summarize(request: Request, response: Response) -> tuple[Request, Response, str]:
+    """Replaces the values of a closed question, which may have megabytes, with the answer as a short text."""
+    answer = Form(request.question.answer_schema).format(response.value).inline() if response.has_value(request) else ""
+    return request.brief(), response.model_copy(update={"value": None, "rows": None}), truncate(answer)
 
 
 async def _filter_for_scope(connection: HTTPConnection, scope: str) -> InboxFilter:
@@ -160,7 +165,7 @@ async def _filter_for_scope(connection: HTTPConnection, scope: str) -> InboxFilt
     service = state_of(connection).service
     async with turn(connection, state_of(connection).limits.listings):
         own = await requests_in_message(service.store, scope) or await service.markers.keyed(scope)
-    return InboxFilter(scope=scope, own=own)
+    return InboxFilter(scope=scope, own=own, is_brief=True)
 
 
 async def _request(connection: HTTPConnection, only: InboxFilter, request_id: str | None) -> Request | None:
@@ -199,11 +204,7 @@ async def home(
     rows: list[tuple[Request, Response | None, str]] = []
     if closed:
         async for request, response in closed_requests(state.service, _MAX_CLOSED, current.only):
-            answer = truncate(await in_thread(format_answer, response, request))
-            # Values may have megabytes, and the page doesn't need them anymore.
-            question = request.question.model_copy(update={"initial": None, "on_timeout": None})
-            request = request.model_copy(update={"question": question})
-            rows.append((request, response.model_copy(update={"value": None}), answer))
+            rows.append(await in_thread(_summarize, request, response))
     else:
         last = await _request(http_request, current.only, after)
         only = replace(current.only, after=last, matches=search.matches if any(search) else None)

@@ -11,6 +11,7 @@ import traceback
 from collections.abc import Mapping
 from dataclasses import asdict
 from datetime import datetime
+from functools import cache
 from http import HTTPStatus
 from typing import Any
 
@@ -88,6 +89,7 @@ ERROR_RESPONSE: dict[int | str, dict[str, Any]] = {
 """Documents the errors of all routes for OpenAPI."""
 
 
+@cache
 def problem_schemas() -> dict[str, Any]:
     """The schemas that routes refer to. FastAPI can only document models as `application/json`."""
     models: list[tuple[type[BaseModel], JsonSchemaMode]] = [(Problem, "serialization"), (DecisionBody, "validation")]
@@ -222,7 +224,9 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
         if request is not None and isinstance(error, InvalidAnswer) and not is_review:
             return await form_page(http_request, request, body, error.errors, status=error.status)
         if isinstance(error, (StoreUnavailable, TooManyAnswers)) and not is_review:
-            secrets = frozenset() if request is None else form_to_fill(request).secret_names(body.entries)
+            secrets = (
+                frozenset() if request is None else await in_thread(form_to_fill(request).secret_names, body.entries)
+            )
             typed = body.model_copy(update={"secrets": body.secrets | secrets})
     if typed is None:
         # Anyone can cause this short page, so it must not fill the queue of the threads.

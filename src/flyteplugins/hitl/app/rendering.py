@@ -27,7 +27,6 @@ from .._forms.field_type import FormField
 from .._forms.files import format_size
 from .._forms.form import Form
 from .._forms.validation import label_from_name
-from .._storage.records import Request, Response
 from .._text import truncate
 from .state import proof_of_app
 
@@ -90,10 +89,6 @@ def _first_line(prompt: str) -> str:
     return next(filter(None, lines), "")
 
 
-def format_answer(response: Response, request: Request) -> str:
-    return Form(request.question.answer_schema).format(response.value).inline() if response.has_value(request) else ""
-
-
 def _template_of(field: FormField) -> str:
     """Returns the template of a field. Most types only need a text input."""
     name = f"fields/{field.kind}.html"
@@ -112,7 +107,6 @@ _template_names = frozenset(_environment.list_templates())
 _environment.filters.update(
     utc=_in_utc,
     first_line=_first_line,
-    answer_to=format_answer,
     proposed_call=lambda request: Form(request.question.answer_schema).proposed_call(),
     key_for=derive_key,
     humanize=label_from_name,

@@ -30,7 +30,7 @@ from .inbox import inbox_query
 from .problems import body_schema, wants_json
 from .rendering import markup, rounded
 from .state import RequestByToken, responder_of, state_of
-from .views import access_to, confirmation, problem_views, render_question
+from .views import access_to, confirmation, first_values, problem_views, render_question
 
 router = APIRouter(prefix="/review")
 
@@ -63,8 +63,8 @@ def _item_view(form: Form, item: Item, number: int, decided: Mapping[int, JsonVa
     return ItemView(
         number=number + 1,
         title=_title(item.shown),
-        decided=_one_line(form.text(decided[number])) if number in decided else None,
-        suggested=None if item.initial is None else _one_line(form.text(item.initial.value)),
+        decided=_short_text(form, decided[number]) if number in decided else None,
+        suggested=None if item.initial is None else _short_text(form, item.initial.value),
     )
 
 
@@ -138,6 +138,10 @@ def _title(shown: JsonValue) -> str:
         short = [_format_item(each).text for each in shown.values() if isinstance(each, (str, int, float))]
         return _one_line(" · ".join(short[:3]) or "(empty)")
     return _one_line(json.dumps(shown, ensure_ascii=False))
+
+
+def _short_text(form: Form, decision: JsonValue) -> str:
+    return _one_line(form.text(first_values(decision, iter(range(4 * _MAX_TITLE)))))
 
 
 def _one_line(text: str) -> str:
@@ -400,12 +404,11 @@ async def items(
         )
 
     found: list[ReviewItem] = []
-    while len(found) < count and sum(len(each.html) + len(each.form or "") for each in found) < _MAX_HTML_CHARACTERS:
-        first = start + len(found)
-        some = await service.review_items.items(review, first, min(_ITEMS_AT_ONCE, count - len(found)))
-        if not some:
-            break
-        found += [await in_thread(render, item, number) for number, item in enumerate(some, first)]
+    for first in range(start, min(start + count, review.count), _ITEMS_AT_ONCE):
+        for item in await service.review_items.items(review, first, min(_ITEMS_AT_ONCE, count - len(found))):
+            found.append(await in_thread(render, item, start + len(found)))
+            if sum(len(each.html) + len(each.form or "") for each in found) >= _MAX_HTML_CHARACTERS:
+                return ReviewItems(items=found)
     return ReviewItems(items=found)
 
 
@@ -461,6 +464,6 @@ def _summarize(request: Request, decided: Mapping[int, JsonValue]) -> dict[int, 
     has_buttons = form.field(form.blank()).sends
 
     def short(value: JsonValue) -> str:
-        return form.fill(value).one(ROOT) or "" if has_buttons else _one_line(form.text(value))
+        return form.fill(value).one(ROOT) or "" if has_buttons else _short_text(form, value)
 
     return {number: short(value) for number, value in sorted(decided.items())}

@@ -47,19 +47,20 @@ class Limits:
     """Shares the app's connections, time and memory between its users.
 
     Each HTTP request has an owner: the question or inbox that it has credentials for, or else `ANYONE`. A route calls
-    `admit` before it uses the store, and takes turns with other owners for everything that is costly.
+    `admit` before it uses the store, and takes turns with other owners for everything that is costly. To avoid
+    deadlocks, a request only waits for slots that are listed below those that it has.
     """
 
     def __init__(self) -> None:
         self.requests: Counter[str] = Counter()  # Running requests, by owner.
         self.max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
+        self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
         self.reads = Slots(4)  # Each has a stored answer in memory.
         self.answers = Slots(4)
         self.large_bodies = Slots(1)  # Each takes up to a second and 100 MB.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
-        self.listings = Slots(2)
+        self.listings = Slots(2)  # Each may have a stored answer in memory, too.
         self.downloads = Slots(16)  # Until the store has sent the first bytes.
-        self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
         self.parsed_file_forms = Slots(2)  # Each is split into as many temporary files as it contains.
 
 
@@ -172,8 +173,12 @@ async def read_request(
     """
     state, owner = state_of(connection), await owner_of(connection, request_id, credentials)
     admit(connection, owner)
-    if takes_turn or owner == ANYONE:
+    if takes_turn:
         await take_turn(connection, state.limits.reads)
+    elif owner == ANYONE:
+        # The credentials may still be valid if the store just failed to send the key. Then the turn must end here.
+        async with turn(connection, state.limits.reads):
+            return await state.service.authorized_request(request_id, credentials)
     return await state.service.authorized_request(request_id, credentials)
 
 

@@ -93,7 +93,7 @@ async def form_page(
     settings, initial = state_of(connection).settings, request.question.initial
     if rejected is not None:
         # Without an idempotency key, because the next answer is a new one.
-        entries = Form(request.question.answer_schema).fill(rejected.response.value)
+        entries = await in_thread(Form(request.question.answer_schema).fill, rejected.response.value)
         typed = FormBody(request_id=request.request_id, entries=entries, comment=rejected.response.comment)
         errors = rejected.errors
     uploads = {} if typed is None else await _uploads_in(connection, request, typed.entries)
@@ -204,7 +204,7 @@ async def render_question(
 ) -> HTMLResponse:
     """Renders a page of a question. Its variables are computed in another thread, because that may take a while."""
     access = await access_to(connection, request.request_id)
-    inbox = await current_inbox(connection, takes_turn=False) if access.inbox else None
+    inbox = await current_inbox(connection) if access.inbox else None
     if inbox is not None and inbox.answered is not None:
         state_of(connection).unconfirmed.discard(inbox.answered[0].request_id)
     async with turn(connection, state_of(connection).limits.pages):
@@ -265,18 +265,19 @@ def _format_value(form: Form, value: JsonValue) -> FormattedValue:
         return replace(words, label=truncate(words.label), text=text, parts=tuple(map(shortened, words.parts)))
 
     # Reviews and tables have short summaries, however many values they have.
-    words = shortened(form.format(value if form.kind in ("review", "frame") else _truncate(value, budget)))
+    words = shortened(form.format(value if form.kind in ("review", "frame") else first_values(value, budget)))
     if next(budget, None) is not None:
         return words
     note = FormattedValue(text=f"… Only the first {_MAX_VALUES:,} values are shown.")
     return FormattedValue(parts=(*words.parts, note), is_list=words.is_list)
 
 
-def _truncate(value: JsonValue, budget: Iterator[int]) -> JsonValue:
+def first_values(value: JsonValue, budget: Iterator[int]) -> JsonValue:
+    """The beginning of a value, with one part for each number that the budget has left."""
     if isinstance(value, dict):
-        return {name: _truncate(each, budget) for name, each in value.items() if next(budget, None) is not None}
+        return {name: first_values(each, budget) for name, each in value.items() if next(budget, None) is not None}
     if isinstance(value, list):
-        return [_truncate(each, budget) for each in value if next(budget, None) is not None]
+        return [first_values(each, budget) for each in value if next(budget, None) is not None]
     return value
 
 
