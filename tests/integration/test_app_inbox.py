@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import os
+import socket
 import sys
 import uuid
 import webbrowser
 from collections.abc import Iterator
-from http.client import HTTPConnection
 from pathlib import Path
 from queue import Queue
 from urllib.parse import urlencode, urlsplit
@@ -212,7 +212,12 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     addresses: Queue[str] = Queue()
-    monkeypatch.setattr(webbrowser, "open", addresses.put)
+
+    def open_browser(address: str) -> bool:
+        addresses.put(address)
+        return True
+
+    monkeypatch.setattr(webbrowser, "open", open_browser)
     for name, value in {
         "FLYTE_HITL_STORE": str(tmp_path),
         "DISPLAY": ":0",
@@ -225,16 +230,15 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
     event = hitl.new_event("first", data_type=bool)
     address = addresses.get(timeout=10)
 
-    stranger = HTTPConnection(urlsplit(address).netloc)
-    stranger.connect()
-    with monkeypatch.context() as patched:
+    with monkeypatch.context() as patched, socket.socket() as stranger:
         if os.getuid() == 0:
-            os.fchown(stranger.sock.fileno(), 65534, -1)
+            os.fchown(stranger.fileno(), 65534, -1)
         else:
             patched.setattr(os, "getuid", lambda: 1)
-        stranger.request("GET", urlsplit(address).path)
-        assert stranger.getresponse().status == 404
+        stranger.settimeout(30)
+        stranger.connect(("127.0.0.1", urlsplit(address).port))
+        assert stranger.recv(1) == b""
     assert Page(httpx.get(address, follow_redirects=True, timeout=60).text).title == "First"
-    assert httpx.get(address).status_code == 404
-    stranger.close()
+    with pytest.raises(httpx.TransportError):
+        httpx.get(address)
     event.cancel()
