@@ -26,12 +26,12 @@ from flyte.models import ActionID
 from pydantic import BaseModel
 
 import flyteplugins.hitl as hitl
+from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.links import ALL_RUNS, Credentials
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._forms.field_type import FormEntries
 from flyteplugins.hitl._forms.validation import ROOT
-from flyteplugins.hitl._settings import Settings
 from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.app.embedded import EmbeddedApp
 from flyteplugins.hitl.testing import Clock

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from flyteplugins.hitl._concurrency import background
+from flyteplugins.hitl._core.concurrency import background
 from flyteplugins.hitl._workflow import runtime
 
 

@@ -19,7 +19,7 @@ import async_solipsism
 import pytest
 from obstore.store import MemoryStore
 
-from flyteplugins.hitl._concurrency import BackgroundLoop
+from flyteplugins.hitl._core.concurrency import BackgroundLoop
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.objects import Backend, Mode, ObjectExists
 from flyteplugins.hitl._storage.records import Record

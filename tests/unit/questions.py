@@ -8,6 +8,7 @@ from typing import Any
 
 from pydantic import JsonValue
 
+from flyteplugins.hitl._core.types import Channel
 from flyteplugins.hitl._events import reviews
 from flyteplugins.hitl._events.answers import Check, Submission
 from flyteplugins.hitl._events.history import RequestHistory
@@ -29,7 +30,6 @@ from flyteplugins.hitl._storage.records import (
     Response,
     Review,
 )
-from flyteplugins.hitl._types import Channel
 
 
 def initial_json(answer: AnswerSpec[Any], value: object) -> JsonValue:

@@ -11,13 +11,13 @@ from contextvars import ContextVar
 
 import pytest
 
-from flyteplugins.hitl._concurrency import BackgroundLoop
+from flyteplugins.hitl._core.concurrency import BackgroundLoop
 
 SECONDS = 10
 
 SCRIPT = """
 import asyncio, atexit, os, sys, threading
-from flyteplugins.hitl._concurrency import background
+from flyteplugins.hitl._core.concurrency import background
 
 async def where():
     await asyncio.sleep(0)
@@ -156,12 +156,12 @@ AT_THE_END = """
 import asyncio, threading
 from types import SimpleNamespace
 
-from flyteplugins.hitl import _concurrency
-from flyteplugins.hitl._concurrency import background
+from flyteplugins.hitl._core import concurrency
+from flyteplugins.hitl._core.concurrency import background
 
 background.submit(lambda: asyncio.sleep(60))
 runs = lambda: any(thread.name == "flyteplugins-hitl-background" for thread in threading.enumerate())
-_concurrency.time = SimpleNamespace(sleep=lambda seconds: print("rests", seconds > 0, "runs", runs()))
+concurrency.time = SimpleNamespace(sleep=lambda seconds: print("rests", seconds > 0, "runs", runs()))
 print("runs", runs())
 """
 

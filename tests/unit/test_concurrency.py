@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from flyteplugins.hitl._concurrency import Once, Slots, in_daemon_thread, in_thread, run_sync, wait_for_event
+from flyteplugins.hitl._core.concurrency import Once, Slots, in_daemon_thread, in_thread, run_sync, wait_for_event
 
 AT_EXIT = """
 import asyncio, atexit
-from flyteplugins.hitl._concurrency import run_sync
+from flyteplugins.hitl._core.concurrency import run_sync
 
 async def work():
     await asyncio.sleep(0)
@@ -29,8 +29,8 @@ GIVEN_UP = """
 import asyncio, random, sys, time
 import obstore
 from obstore.store import LocalStore
-from flyteplugins.hitl._concurrency import BackgroundLoop
-from flyteplugins.hitl._concurrency import run_sync
+from flyteplugins.hitl._core.concurrency import BackgroundLoop
+from flyteplugins.hitl._core.concurrency import run_sync
 
 store = LocalStore(sys.argv[1])
 for number in range(50):
@@ -55,7 +55,7 @@ time.sleep(0.1)
 
 ENDLESS = """
 import asyncio, threading
-from flyteplugins.hitl._concurrency import in_daemon_thread
+from flyteplugins.hitl._core.concurrency import in_daemon_thread
 
 async def work():
     await asyncio.wait([asyncio.ensure_future(in_daemon_thread(threading.Event().wait))], timeout=0.2)

@@ -8,8 +8,8 @@ import re
 
 from pydantic import BaseModel, ValidationError
 
+from flyteplugins.hitl._core.settings import VARIABLES
 from flyteplugins.hitl._forms import scalars
-from flyteplugins.hitl._settings import VARIABLES
 from flyteplugins.hitl._storage import records
 from tests.support.docs import PAGES, blocks_of_pages
 

@@ -11,8 +11,8 @@ from datetime import datetime, timezone
 import pytest
 
 from flyteplugins.hitl import errors
+from flyteplugins.hitl._core.types import Channel
 from flyteplugins.hitl._storage.records import Response
-from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl.errors import FieldError, HitlError
 
 RESPONSE = Response(

@@ -17,8 +17,8 @@ from flyte._image import Commands, CopyConfig, PipPackages
 from flyte._internal.imagebuild.docker_builder import CopyConfigHandler
 
 import flyteplugins.hitl as hitl
+from flyteplugins.hitl._core.settings import Settings, reset_configure
 from flyteplugins.hitl._flyte.env import APP_NAME, app_variables
-from flyteplugins.hitl._settings import Settings, reset_configure
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.support.fork_server import run_python
 

@@ -8,9 +8,9 @@ import time
 
 import pytest
 
+from flyteplugins.hitl._core.types import Channel
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.records import Request, Response
-from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow import runtime
 from flyteplugins.hitl._workflow.runtime import RequestTracker
 from flyteplugins.hitl.errors import FieldError, StoreUnavailable

@@ -13,7 +13,7 @@ import pytest
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl import testing
-from flyteplugins.hitl._types import UNSET
+from flyteplugins.hitl._core.types import UNSET
 
 DOCUMENTED_PARAMETERS = {
     "name": inspect.Parameter.empty,

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from flyteplugins.hitl._core.types import Channel, Status
 from flyteplugins.hitl._storage.records import (
     Attachment,
     Chunk,
@@ -29,7 +30,6 @@ from flyteplugins.hitl._storage.records import (
     Verdict,
     status_of,
 )
-from flyteplugins.hitl._types import Channel, Status
 from flyteplugins.hitl.errors import DamagedRecord, FieldError
 from tests.unit.questions import ORIGIN, question
 

@@ -15,11 +15,11 @@ from connectrpc.code import Code
 from connectrpc.errors import ConnectError
 from flyte._internal.image_cache import ImageCache
 
+from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.waiter import Retries
 from flyteplugins.hitl._flyte import context, serving
 from flyteplugins.hitl._flyte.env import app_environment, app_name, app_variables
 from flyteplugins.hitl._flyte.serving import Definition, FlyteApp, ServedApp, definition_of
-from flyteplugins.hitl._settings import Settings
 from tests.support.flyte_backend import ACTIVE, DEPLOYING, FAILED, STOPPED, AppService, flyte_backend
 from tests.support.task_contexts import entered, task_context
 

@@ -14,8 +14,8 @@ import pytest
 from pydantic import SecretStr
 
 import flyteplugins.hitl as hitl
+from flyteplugins.hitl._core.settings import PREFIX, VARIABLES, Settings, check_names, reset_configure, source_of
 from flyteplugins.hitl._flyte.context import open_store
-from flyteplugins.hitl._settings import PREFIX, VARIABLES, Settings, check_names, reset_configure, source_of
 from flyteplugins.hitl._workflow.runtime import current_runtime
 from flyteplugins.hitl.errors import InvalidParameter
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from obstore.store import S3Store
 
+from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._flyte.context import open_store
-from flyteplugins.hitl._settings import Settings
 from flyteplugins.hitl._storage import objects
 from flyteplugins.hitl._storage.objects import Backend, folder_at, url_problem, without_secrets
 from flyteplugins.hitl._storage.store import AppendOnlyLog, Store

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from flyteplugins.hitl._core.types import Channel
 from flyteplugins.hitl._events.answers import MAX_COMMENT_CHARACTERS, Submission, is_resend
 from flyteplugins.hitl._events.links import Credentials
 from flyteplugins.hitl._events.service import Service
@@ -19,7 +20,6 @@ from flyteplugins.hitl._forms.field_type import FormEntries
 from flyteplugins.hitl._forms.validation import ROOT
 from flyteplugins.hitl._storage.records import Request, Response
 from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl.errors import InvalidAnswer
 from tests.unit.questions import create_request, question
 

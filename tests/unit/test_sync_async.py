@@ -10,7 +10,7 @@ import cloudpickle
 import pytest
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl._concurrency import SyncAsync
+from flyteplugins.hitl._core.concurrency import SyncAsync
 
 
 async def _where(factor: int = 1) -> tuple[int, str]:

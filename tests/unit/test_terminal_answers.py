@@ -9,11 +9,11 @@ import pytest
 from pydantic import SecretStr
 
 import flyteplugins.hitl as hitl
+from flyteplugins.hitl._core.types import Channel
 from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._forms.tool_arguments import Parameters
 from flyteplugins.hitl._storage.records import Initial
-from flyteplugins.hitl._types import Channel
 from flyteplugins.hitl._workflow.terminal import TerminalReply, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer
 from tests.unit.questions import create_request, question

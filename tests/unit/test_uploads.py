@@ -8,12 +8,12 @@ from typing import Annotated, Any
 import pytest
 from flyte.io import File
 
+from flyteplugins.hitl._core.types import Upload
 from flyteplugins.hitl._events.uploads import MAX_NAME_CHARACTERS, UNKNOWN_TYPE, detect_type, file_field, safe_name
 from flyteplugins.hitl._forms.field_type import FormEntries
 from flyteplugins.hitl._forms.files import FileField, format_size
 from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.validation import InvalidValue
-from flyteplugins.hitl._types import Upload
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.unit.answer_types import AnswerForm
 from tests.unit.questions import question

@@ -11,12 +11,12 @@ from contextlib import asynccontextmanager
 import pytest
 from pydantic import JsonValue
 
+from flyteplugins.hitl._core.types import Status
 from flyteplugins.hitl._events.answers import HEARTBEAT_SECONDS, Check
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import CheckAnswer, Waiter
 from flyteplugins.hitl._storage.records import RecordT, Request, Response
 from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl._types import Status
 from flyteplugins.hitl.errors import (
     DeadlinePassed,
     FieldError,

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from flyteplugins.hitl._concurrency import run_sync
+from flyteplugins.hitl._core.concurrency import run_sync
 from flyteplugins.hitl._events.history import RequestHistory
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import LONGEST_INTERVAL, POLL_SECONDS, Wait, Waiter

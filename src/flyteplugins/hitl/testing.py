@@ -37,7 +37,8 @@ from flyte.errors import RuntimeUserError
 from pydantic import SecretBytes, SecretStr
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 
-from ._concurrency import in_daemon_thread, in_thread
+from ._core.concurrency import in_daemon_thread, in_thread
+from ._core.types import Channel, Status, Upload
 from ._events.answers import Check, Submission
 from ._events.links import Credentials, FormLink
 from ._events.service import Service
@@ -52,7 +53,6 @@ from ._storage.objects import MemoryBackend
 from ._storage.records import Request, Response
 from ._storage.store import Store
 from ._text import short_repr, type_of
-from ._types import Channel, Status, Upload
 from ._workflow.runtime import Runtime, replace_runtime
 from .errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed
 

@@ -12,10 +12,10 @@ from typing import Annotated, Any, Literal, Optional
 import pytest
 from pydantic import BaseModel, Field, SecretStr, computed_field, field_validator
 
-from flyteplugins.hitl import _types
+from flyteplugins.hitl._core import types
+from flyteplugins.hitl._core.types import register
 from flyteplugins.hitl._forms.answer_spec import spec_for
 from flyteplugins.hitl._forms.validation import InvalidValue
-from flyteplugins.hitl._types import register
 from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
 from tests.support.shapes import Colour, Invoice, Item, Login, Rank
 from tests.unit.answer_types import AnswerForm, is_same
@@ -188,7 +188,7 @@ class TestRegisteredType:
     @pytest.fixture
     def money(self, monkeypatch: pytest.MonkeyPatch) -> type[Money]:
         """Registers `Money` during the test."""
-        monkeypatch.setitem(_types.custom_types, Money, None)  # Removes it after the test.
+        monkeypatch.setitem(types.custom_types, Money, None)  # Removes it after the test.
         register(
             Money,
             shown_as=Annotated[Decimal, Field(decimal_places=2)],

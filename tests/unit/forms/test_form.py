@@ -9,10 +9,10 @@ from typing import Annotated, Any, Literal
 import pytest
 from pydantic import BaseModel, Field, SecretStr
 
+from flyteplugins.hitl._core.types import Change
 from flyteplugins.hitl._forms.field_type import FormEntries
 from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.validation import InvalidValue
-from flyteplugins.hitl._types import Change
 from tests.support.shapes import Invoice, Login
 from tests.unit.answer_types import AnswerForm, form_data
 

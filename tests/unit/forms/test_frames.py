@@ -17,6 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
+from flyteplugins.hitl._core.types import FrameChange
 from flyteplugins.hitl._forms.frames import (
     CHANGES_SCHEMA,
     MAX_CELL_CHARACTERS,
@@ -30,7 +31,6 @@ from flyteplugins.hitl._forms.frames import (
     table_of,
 )
 from flyteplugins.hitl._forms.validation import InvalidValue, format_path
-from flyteplugins.hitl._types import FrameChange
 from flyteplugins.hitl.errors import DamagedRecord, InvalidParameter
 from tests.unit.frames import TEXT, ZONE, pandas_frames, polars_frames, sent_changes
 

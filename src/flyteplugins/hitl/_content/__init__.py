@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
 from .._storage.blobs import Blobs, ChangedWhileRead
 from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of

@@ -15,7 +15,8 @@ from typing import Any, Literal
 
 from pydantic import JsonValue, ValidationError
 
-from .._concurrency import in_daemon_thread, jitter
+from .._core.concurrency import in_daemon_thread, jitter
+from .._core.types import Channel
 from .._forms.field_type import FormEntries
 from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue, ValidationProblem, format_path, label_from_name, too_long
@@ -31,7 +32,6 @@ from .._storage.records import (
 )
 from .._storage.store import AppendOnlyLog, Clock, Store, new_nonce
 from .._text import quoted, short_repr
-from .._types import Channel
 from ..errors import (
     DamagedRecord,
     DeadlinePassed,

@@ -6,10 +6,10 @@ import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 
-from .._concurrency import Once, gather_limited
+from .._core.concurrency import Once, gather_limited
+from .._core.types import Channel
 from .._storage.records import Request, Response, path_by_origin
 from .._storage.store import Store
-from .._types import Channel
 from ..errors import DamagedRecord
 
 _FOLDER = "requests"

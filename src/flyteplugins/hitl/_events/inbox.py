@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
-from .._concurrency import gather_limited, with_timeout
+from .._core.concurrency import gather_limited, with_timeout
 from .._storage.records import Delivery, Message, Request, Response
 from .._storage.store import Store, new_nonce
 from ..errors import DamagedRecord, HitlError, RequestNotFound, StoreUnavailable

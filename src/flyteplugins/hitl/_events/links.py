@@ -14,11 +14,11 @@ from urllib.parse import quote, urlencode
 
 from itsdangerous import Signer
 
+from .._core.types import SEALED
 from .._forms.files import FileField
 from .._forms.form import Form
 from .._storage.records import ORIGIN_CHARACTERS, Request, SigningKey, path_by_origin
 from .._storage.store import Store, new_nonce
-from .._types import SEALED
 from ..errors import AccessDenied, DamagedRecord
 
 if TYPE_CHECKING:

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 from pydantic import JsonValue
 from pydantic_core import to_json
 
-from .._concurrency import gather_limited, in_thread
+from .._core.concurrency import gather_limited, in_thread
+from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
 from .._forms.form import Form
 from .._forms.validation import MAX_CHANGE_PARTS, MAX_PROBLEMS, count_parts, validation_budget
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
-from .._types import Change, Channel
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved
 from .answers import Check, Submission, nonce_for
 from .links import Credentials

@@ -15,11 +15,11 @@ from weakref import WeakValueDictionary
 
 from pydantic import JsonValue
 
-from .._concurrency import Once, in_thread
+from .._core.concurrency import Once, in_thread
+from .._core.types import Channel, Status
 from .._forms.form import Form
 from .._storage.records import REQUEST_ID, Origin, Question, Request, Response, identity_of, origin_part, status_of
 from .._storage.store import Clock, Store, StoreClock, new_nonce
-from .._types import Channel, Status
 from ..errors import DamagedRecord, InvalidAnswer, RequestNotFound, StoreUnavailable
 from .answers import Check, PendingAnswers, Submission, closed_error, deadline_error, is_resend
 from .history import OriginRequests, Place, RequestHistory, list_requests, place_of, request_path, was_abandoned

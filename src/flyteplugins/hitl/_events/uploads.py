@@ -15,7 +15,8 @@ from typing import Any
 
 from pydantic import JsonValue
 
-from .._concurrency import Slots, gather_limited, in_thread
+from .._core.concurrency import Slots, gather_limited, in_thread
+from .._core.types import Change, Upload
 from .._forms.files import UPLOAD_ID, FileField, format_media_types, format_size
 from .._forms.form import Form
 from .._forms.frames import FrameTable, read_changes
@@ -24,7 +25,6 @@ from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
 from .._storage.records import Question, StoredFile, UploadRecord
 from .._storage.store import Clock, Store, new_nonce
 from .._text import quoted
-from .._types import Change, Upload
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, MediaTypeRefused, UploadNotFound, UploadTooLarge
 from .answers import invalid_answer
 from .links import base32

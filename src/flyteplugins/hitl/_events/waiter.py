@@ -17,8 +17,8 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, TypeVar
 
-from .._concurrency import BackgroundLoop, Slots, background, jitter, wait_for_event
-from .._settings import Settings
+from .._core.concurrency import BackgroundLoop, Slots, background, jitter, wait_for_event
+from .._core.settings import Settings
 from .._storage.records import Request, Response, origin_part
 from ..errors import FieldError, HitlError, StoreUnavailable
 from .service import Service, doorbell_path

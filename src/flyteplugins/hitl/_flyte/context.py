@@ -31,12 +31,12 @@ import flyte.storage
 from flyte._task import AsyncFunctionTaskTemplate
 from flyte.models import ActionID
 
-from .._concurrency import background, has_flyte_loop, in_thread
 from .._content.markdown import render_markdown
+from .._core.concurrency import background, has_flyte_loop, in_thread
+from .._core.settings import ENDPOINT_PATTERN, TASK_VARIABLES, Settings, kind_of_pod, variable_of
 from .._events.history import RequestHistory
 from .._events.links import FormLink
 from .._forms.form import Form
-from .._settings import ENDPOINT_PATTERN, TASK_VARIABLES, Settings, kind_of_pod, variable_of
 from .._storage.records import Origin, Request, Response
 from .._storage.store import Store
 from ..errors import InvalidParameter

@@ -14,9 +14,9 @@ from urllib.parse import urlencode, urlsplit
 
 import httpx
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.settings import Settings, variable_of
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, proof_on_port
-from .._settings import Settings, variable_of
 from .._storage.objects import without_secrets
 from .._text import clean_line
 from ..errors import AppUnavailable

@@ -18,9 +18,9 @@ import flyte
 import flyte.app
 from flyte._image import PipPackages
 
-from .._settings import Settings, apply_configure, kind_of_pod, variable_of
+from .._core.settings import Settings, apply_configure, kind_of_pod, variable_of
+from .._core.version import __version__
 from .._text import short_repr
-from .._version import __version__
 from ..errors import InvalidParameter
 
 logger = logging.getLogger("flyteplugins.hitl")

@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeAlias
 
-from .._concurrency import Once, background, gather_limited
+from .._core.concurrency import Once, background, gather_limited
 from .._events.process_lock import has_process_ended
 from .._events.service import Service
 from .._storage.records import Origin, Request

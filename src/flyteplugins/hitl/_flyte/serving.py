@@ -29,10 +29,10 @@ from flyte.syncify import syncify
 from flyteidl2.app import app_definition_pb2, app_payload_pb2
 from flyteidl2.core import tasks_pb2
 
-from .._settings import ENDPOINT_PATTERN, PREFIX, Settings, variable_of
+from .._core.settings import ENDPOINT_PATTERN, PREFIX, Settings, variable_of
+from .._core.version import __version__
 from .._storage.objects import folder_at, without_secrets
 from .._storage.records import Origin
-from .._version import __version__
 from ..errors import AppUnavailable, HitlError, InvalidParameter
 from .context import built_image, current_origin
 from .endpoint import ServerKind, check_app_store, probe

@@ -18,8 +18,8 @@ from pydantic import BaseModel, JsonValue, RootModel, TypeAdapter, ValidationErr
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 from typing_extensions import Self
 
+from .._core.types import KIND, LABELS, CustomType
 from .._text import first_line, short_repr, type_of
-from .._types import KIND, LABELS, CustomType
 from ..errors import InvalidParameter
 from .choices import ChoiceType
 from .containers import key_text

@@ -11,8 +11,8 @@ from typing import Any, cast
 
 from pydantic import JsonValue
 
+from .._core.types import KIND, LABELS, REASON_TO
 from .._text import quoted
-from .._types import KIND, LABELS, REASON_TO
 from .containers import GIVEN, ObjectType, OneFieldType, as_json, as_object, items_of, members_of, optional_field
 from .field_type import (
     Choice,

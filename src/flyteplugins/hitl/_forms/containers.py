@@ -14,8 +14,8 @@ from typing import Any, ClassVar, cast
 
 from pydantic import JsonValue
 
+from .._core.types import KEYS, KIND
 from .._text import quoted
-from .._types import KEYS, KIND
 from .field_type import (
     FieldContext,
     FieldType,

@@ -13,7 +13,7 @@ from typing import ClassVar
 
 from pydantic import JsonValue
 
-from .._types import KIND
+from .._core.types import KIND
 from ..errors import BodyTooLarge
 from .validation import ROOT, InvalidValue, Node, Path, describe, format_path
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from pydantic import JsonValue
 
-from .._types import KIND, MAX_BYTES, MEDIA_TYPES, Upload
+from .._core.types import KIND, MAX_BYTES, MEDIA_TYPES, Upload
 from .containers import OneFieldType, as_json, members_of
 from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair
 from .scalars import sentence

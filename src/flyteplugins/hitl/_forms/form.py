@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from pydantic import JsonValue
 
-from .._types import KIND, Change
+from .._core.types import KIND, Change
 from ..errors import BodyTooLarge
 from .choices import VARIANT, ApprovalType, ToolCallType
 from .field_type import (

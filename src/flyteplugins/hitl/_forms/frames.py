@@ -19,9 +19,9 @@ from pydantic import JsonValue
 from pydantic_core import from_json
 from typing_extensions import Self
 
+from .._core.types import KIND, FrameChange
 from .._storage.records import Frozen
 from .._text import first_line, short_repr, truncate, type_of
-from .._types import KIND, FrameChange
 from ..errors import DamagedRecord, InvalidParameter
 from .answer_spec import AnswerSpec, ProvidedValue
 from .containers import members_of

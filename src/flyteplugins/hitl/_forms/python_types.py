@@ -25,8 +25,8 @@ from pydantic.errors import PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
 from typing_extensions import NotRequired, Required, TypedDict, get_type_hints, is_typeddict
 
+from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, CustomType, Upload, custom_types
 from .._text import first_line
-from .._types import CUSTOM_TYPE, KEYS, KIND, LABELS, CustomType, Upload, custom_types
 from ..errors import UnsupportedType
 from .field_type import field_type_of
 from .scalars import SCHEMES, iso_duration

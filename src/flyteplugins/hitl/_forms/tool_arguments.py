@@ -17,9 +17,9 @@ from pydantic.fields import FieldInfo
 from pydantic_core import to_json
 from typing_extensions import TypedDict
 
-from .._settings import Settings
+from .._core.settings import Settings
+from .._core.types import KIND, LABELS
 from .._text import type_of
-from .._types import KIND, LABELS
 from ..errors import InvalidParameter
 from .answer_spec import PydanticSpec, spec_for
 from .choices import ToolCallType

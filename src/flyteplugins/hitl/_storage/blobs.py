@@ -9,7 +9,7 @@ from pathlib import Path
 
 import obstore
 
-from .._concurrency import in_daemon_thread, in_thread
+from .._core.concurrency import in_daemon_thread, in_thread
 from ..errors import DamagedRecord
 from .objects import ERRORS, LocalFolder
 from .store import Store

@@ -32,7 +32,7 @@ from obstore.exceptions import (
 )
 from obstore.store import HTTPStore, LocalStore, MemoryStore, from_url
 
-from .._concurrency import check_obstore, in_daemon_thread, jitter, with_timeout
+from .._core.concurrency import check_obstore, in_daemon_thread, jitter, with_timeout
 from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from typing import Annotated, Any, Literal, TypeVar
 from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, JsonValue, ValidationError
 from pydantic_core import to_json
 
-from .._types import Channel, Status
+from .._core.types import Channel, Status
 from ..errors import DamagedRecord, FieldError
 
 RecordT = TypeVar("RecordT", bound="Record")

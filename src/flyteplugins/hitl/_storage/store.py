@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any, Generic, Protocol
 
-from .._concurrency import jitter
+from .._core.concurrency import jitter
 from ..errors import DamagedRecord, StoreRefused, StoreUnavailable
 from .objects import RETRY_PAUSES, Backend, ObjectExists
 from .records import Record, RecordT, StoreCheck

@@ -29,17 +29,17 @@ from flyteidl2.actions.actions_service_connect import ActionsServiceClient
 from flyteidl2.common import phase_pb2
 from flyteidl2.workflow import run_service_pb2
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.settings import Settings
+from .._core.types import Channel
 from .._events.answers import Check, Submission, format_errors
 from .._events.links import Credentials, FormLink
 from .._events.service import Service
 from .._events.waiter import LONGEST_INTERVAL, Waiter, backoff
 from .._forms.choices import has_plain_labels
 from .._forms.form import Form
-from .._settings import Settings
 from .._storage.records import Request, Response
 from .._text import clean, clean_line, truncate
-from .._types import Channel
 from ..errors import DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
 from .terminal import format_call, parse_text, why_not_shown
 

@@ -26,14 +26,14 @@ from urllib.parse import urlsplit
 
 import flyte
 
-from .._concurrency import Once, background, gather_limited, in_daemon_thread, with_timeout
 from .._content.markdown import render_markdown
+from .._core.concurrency import Once, background, gather_limited, in_daemon_thread, with_timeout
+from .._core.settings import Settings
 from .._events.inbox import create_message_scope, delivery_path, read_delivery
 from .._events.links import FormLink
 from .._events.service import Service
 from .._events.waiter import backoff
 from .._forms.form import Form
-from .._settings import Settings
 from .._storage.records import Delivery, DeliveryKind, Request, Response
 from .._storage.store import new_nonce
 from .._text import clean_line, type_of
@@ -42,7 +42,7 @@ from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable
 if TYPE_CHECKING:
     from concurrent.futures import Future
 
-    from .._event import Event
+    from .event import Event
 
 T = TypeVar("T")
 

@@ -19,9 +19,10 @@ from typing import Any, Generic, TypeVar
 from pydantic import BaseModel, JsonValue
 from pydantic_core import PydanticSerializationError, to_json, to_jsonable_python
 
-from .._concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
 from .._content import store_attachments
-from .._event import Event, Labels
+from .._core.concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
+from .._core.settings import Settings
+from .._core.types import UNSET, Outcome, Status
 from .._events.answers import Validate, run_validator
 from .._events.history import RequestHistory
 from .._events.links import FormLink
@@ -35,7 +36,6 @@ from .._forms.form import check_sendable
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
 from .._forms.python_types import as_python
 from .._forms.validation import ROOT, InvalidValue, format_path
-from .._settings import Settings
 from .._storage.blobs import Blobs
 from .._storage.records import (
     Fallback,
@@ -50,7 +50,6 @@ from .._storage.records import (
     canonical_json,
 )
 from .._text import clean_line, first_line, short_repr, type_of
-from .._types import UNSET, Outcome, Status
 from ..errors import (
     DamagedRecord,
     EventCancelled,
@@ -60,6 +59,7 @@ from ..errors import (
     FieldError,
     InvalidParameter,
 )
+from .event import Event, Labels
 from .notifications import parse_addresses
 from .runtime import Runtime, current_runtime
 

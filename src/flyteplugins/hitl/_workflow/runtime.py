@@ -18,7 +18,8 @@ from concurrent import futures
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .._concurrency import Once, background, has_flyte_loop, in_thread, run_sync
+from .._core.concurrency import Once, background, has_flyte_loop, in_thread, run_sync
+from .._core.settings import Settings, check_names, default_local_store
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
 from .._events.service import Service
@@ -27,7 +28,6 @@ from .._flyte import context
 from .._flyte.env import app_name
 from .._flyte.runs import EndedRuns
 from .._forms.answer_spec import AnswerSpec
-from .._settings import Settings, check_names, default_local_store
 from .._storage.records import CheckedEndpoint, Endpoint, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import clean_line

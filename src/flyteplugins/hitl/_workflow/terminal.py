@@ -21,7 +21,8 @@ from typing import TextIO
 
 from pydantic import JsonValue
 
-from .._concurrency import background, in_daemon_thread
+from .._core.concurrency import background, in_daemon_thread
+from .._core.types import Channel
 from .._events.answers import Check, Submission, format_errors, local_responder
 from .._events.links import Credentials, FormLink
 from .._events.service import Service
@@ -34,7 +35,6 @@ from .._storage.objects import without_secrets
 from .._storage.records import Question, Request, Response
 from .._storage.store import new_nonce
 from .._text import clean, clean_line, encodable, invisible_characters, quoted
-from .._types import Channel
 from ..errors import FieldError, HitlError, InvalidAnswer
 
 if os.name == "posix":

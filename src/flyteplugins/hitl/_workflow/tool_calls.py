@@ -14,16 +14,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from .. import show
-from .._concurrency import in_daemon_thread
-from .._event import Event, wait_or_close
+from .._core.concurrency import in_daemon_thread
+from .._core.types import Status
 from .._flyte import context
 from .._forms.tool_arguments import Parameters, strings_in, to_stable_json
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
 from .._text import invisible_characters
-from .._types import Status
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
+from .event import Event, wait_or_close
 from .requests import create_event, validate_key
 from .runtime import current_runtime
 from .terminal import READ_ONLY, print_message

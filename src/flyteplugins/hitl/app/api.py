@@ -12,13 +12,13 @@ from pydantic import BaseModel, Field
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 
-from .._concurrency import in_thread, with_timeout
+from .._core.concurrency import in_thread, with_timeout
+from .._core.types import Channel, Status
+from .._core.version import __version__
 from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE, Credentials
 from .._forms.form import Form
 from .._storage.records import Request, Response, status_of
-from .._types import Channel, Status
-from .._version import __version__
 from ..errors import FieldError, InvalidAnswer, StoreError, TooManyAnswers
 from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema

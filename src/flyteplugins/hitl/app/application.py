@@ -13,11 +13,11 @@ from fastapi.applications import FastAPI
 from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.settings import Settings
+from .._core.version import __version__
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
-from .._settings import Settings
-from .._version import __version__
 from . import api, files, inbox, pages, reviews
 from .problems import ERROR_RESPONSE, ErrorsMiddleware, problem_schemas
 from .rendering import StaticFiles

@@ -19,7 +19,7 @@ from starlette.datastructures import FormData, UploadFile
 from starlette.formparsers import MultiPartException, MultiPartParser
 from starlette.requests import Request as HttpRequest
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._forms.field_type import FormEntries, Pair

@@ -18,9 +18,9 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode
 
-from .._concurrency import background, in_daemon_thread, in_thread, wait_for_event
+from .._core.concurrency import background, in_daemon_thread, in_thread, wait_for_event
+from .._core.settings import Settings
 from .._events.service import Service
-from .._settings import Settings
 
 LOOPBACK = "127.0.0.1"
 

@@ -21,8 +21,8 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 from starlette.responses import StreamingResponse
 
-from .._concurrency import in_thread
 from .._content.markdown import render_markdown
+from .._core.concurrency import in_thread
 from .._events.links import Credentials, derive_key
 from .._events.uploads import UNKNOWN_TYPE, check_size, file_field, peek, safe_name
 from .._storage.blobs import Blobs

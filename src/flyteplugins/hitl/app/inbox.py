@@ -16,14 +16,14 @@ from starlette.requests import HTTPConnection
 from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.types import SEALED
+from .._core.version import __version__
 from .._events.inbox import InboxFilter, closed_requests, open_ids, open_requests, requests_in_message
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, is_derived_key
 from .._forms.form import Form
 from .._storage.records import Request, Response
 from .._text import truncate
-from .._types import SEALED
-from .._version import __version__
 from ..errors import AccessDenied, DamagedRecord, RequestNotFound
 from .bodies import Access
 from .rendering import base_of, markup, render

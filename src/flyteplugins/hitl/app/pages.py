@@ -12,12 +12,12 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, RedirectResponse
 from starlette.responses import Response as HttpResponse
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.types import Channel
 from .._events.answers import Check, PendingAnswers, closed_error
 from .._events.reviews import form_to_fill
 from .._forms.form import Form
 from .._forms.validation import InvalidValue
-from .._types import Channel
 from ..errors import FieldError, InvalidAnswer
 from .api import answer_with
 from .bodies import Access, EditForm, FormAttempt, FormBody, read_form_as

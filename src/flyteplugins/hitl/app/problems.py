@@ -25,12 +25,12 @@ from starlette.responses import HTMLResponse, JSONResponse
 from starlette.responses import Response as HttpResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.types import Channel, Status
 from .._events.reviews import form_to_fill
 from .._forms.files import UPLOAD_ID
 from .._forms.validation import InvalidValue
 from .._storage.records import Request
-from .._types import Channel, Status
 from ..errors import (
     AccessDenied,
     FieldError,

@@ -20,8 +20,8 @@ from starlette.responses import HTMLResponse
 from starlette.responses import Response as HttpResponse
 from starlette.types import Receive, Scope, Send
 
-from .._concurrency import in_thread
 from .._content.markdown import render_markdown
+from .._core.concurrency import in_thread
 from .._events.links import derive_key
 from .._forms.field_type import FormField
 from .._forms.files import format_size

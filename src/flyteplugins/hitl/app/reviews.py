@@ -15,7 +15,8 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, RedirectResponse
 from starlette.responses import Response as HttpResponse
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.types import Status
 from .._events.answers import Check
 from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided_message
 from .._forms.field_type import FormattedValue, FormEntries
@@ -23,7 +24,6 @@ from .._forms.form import Form
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import Item, Request, Response
 from .._text import truncate
-from .._types import Status
 from ..errors import FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
 from .inbox import inbox_query

@@ -29,10 +29,10 @@ from starlette.routing import Mount, Route, Router
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
-from .._concurrency import in_thread, run_sync
+from .._core.concurrency import in_thread, run_sync
+from .._core.settings import Settings
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
-from .._settings import Settings
 from ..errors import AppUnavailable, HitlError
 from .api import Health
 from .application import HeadersMiddleware, create_app

@@ -14,11 +14,11 @@ from fastapi import Depends, Query
 from pydantic import BeforeValidator, WithJsonSchema
 from starlette.requests import ClientDisconnect, HTTPConnection
 
-from .._concurrency import Slots
+from .._core.concurrency import Slots
+from .._core.settings import Settings
 from .._events.links import Credentials, is_derived_key, proof_on_port
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
-from .._settings import Settings
 from .._storage.records import REQUEST_ID, Request
 from ..errors import AccessDenied, HitlError, TooManyAnswers
 

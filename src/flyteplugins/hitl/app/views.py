@@ -16,8 +16,9 @@ from pydantic import JsonValue
 from starlette.requests import HTTPConnection
 from starlette.responses import HTMLResponse, RedirectResponse
 
-from .._concurrency import in_thread, with_timeout
 from .._content.markdown import render_markdown
+from .._core.concurrency import in_thread, with_timeout
+from .._core.types import Change
 from .._events.answers import Check
 from .._events.inbox import deliveries_of
 from .._events.service import successor_of
@@ -27,7 +28,6 @@ from .._forms.files import UPLOAD_ID
 from .._forms.form import Form
 from .._storage.records import Delivery, Request, Response, UploadRecord
 from .._text import truncate
-from .._types import Change
 from ..errors import FieldError, StoreError
 from .bodies import Access, FormBody
 from .files import load_attachments

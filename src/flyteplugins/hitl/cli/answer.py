@@ -11,7 +11,8 @@ from typing import Any, NoReturn
 
 import rich_click as click
 
-from .._concurrency import in_thread
+from .._core.concurrency import in_thread
+from .._core.types import Channel
 from .._events.answers import Check, Submission, cannot_cancel_error, format_errors, local_responder
 from .._events.links import Credentials
 from .._events.uploads import file_field
@@ -22,7 +23,6 @@ from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
 from .._storage.records import Request, Response
 from .._text import clean_line
-from .._types import Channel
 from .._workflow.terminal import has_numbers, key_of, parse_text, quote_call, short_answer, why_not_shown
 from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed
 from .questions import check_as_json, describe_outcome, find_request, format_local, outcome_as_json, request_id_argument

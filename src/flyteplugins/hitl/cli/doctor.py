@@ -12,16 +12,16 @@ from typing import Any, Literal
 import rich_click as click
 from rich.text import Text
 
-from .._concurrency import in_daemon_thread, run_sync, with_timeout
+from .._core.concurrency import in_daemon_thread, run_sync, with_timeout
+from .._core.settings import Settings, source_of, variable_of
+from .._core.version import __version__
 from .._events.links import SIGNING_KEY_PATH, Links
 from .._flyte.context import open_store
 from .._flyte.endpoint import ProbeResult, ServerKind, probe
-from .._settings import Settings, source_of, variable_of
 from .._storage.objects import folder_at, without_secrets
 from .._storage.records import SigningKey
 from .._storage.store import CLOCK_PATH, Clock, Store, StoreClock, SystemClock
 from .._text import clean_line
-from .._version import __version__
 from ..errors import HitlError, StoreRefused, StoreUnavailable
 from .questions import check_address, script_app
 from .session import ExitCode, Output, common_options, examples, find_store

@@ -21,7 +21,9 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from .._concurrency import run_sync
+from .._core.concurrency import run_sync
+from .._core.settings import parse_address
+from .._core.types import Status
 from .._events.answers import Check, format_errors
 from .._events.inbox import OpenRequests, deliveries_of, open_requests
 from .._events.links import ALL_RUNS, FormLink, Links
@@ -30,11 +32,9 @@ from .._flyte.endpoint import is_script_app
 from .._flyte.env import app_name
 from .._flyte.runs import EndedRuns
 from .._forms.form import Form
-from .._settings import parse_address
 from .._storage.records import Delivery, Endpoint, Request, Response, path_by_origin, status_of
 from .._storage.store import Store
 from .._text import clean, clean_line, quoted
-from .._types import Status
 from .._workflow.runtime import endpoint_path, last_endpoint
 from .._workflow.terminal import format_call, short_answer, why_not_shown
 from ..app.embedded import open_link

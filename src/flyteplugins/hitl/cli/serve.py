@@ -7,10 +7,10 @@ import logging
 
 import rich_click as click
 
-from .._concurrency import run_sync
+from .._core.concurrency import run_sync
+from .._core.settings import Settings
 from .._events.service import Service
 from .._flyte.context import open_store
-from .._settings import Settings
 from .._workflow.terminal import print_message
 from ..errors import HitlError
 from .session import Output, common_options, examples, find_store

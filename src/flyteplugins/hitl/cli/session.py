@@ -18,11 +18,11 @@ import rich_click as click
 from click.exceptions import Exit
 from rich.console import Console
 
-from .._concurrency import run_sync
+from .._core.concurrency import run_sync
+from .._core.settings import Settings, check_names, default_local_store
 from .._events.answers import format_errors
 from .._events.service import Service
 from .._flyte.context import open_store
-from .._settings import Settings, check_names, default_local_store
 from .._storage.objects import folder_at
 from .._text import clean, clean_line, encodable
 from ..errors import (

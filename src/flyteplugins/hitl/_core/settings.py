@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
-from ._text import short_repr
-from .errors import InvalidParameter
+from .._text import short_repr
+from ..errors import InvalidParameter
 
 logger = logging.getLogger("flyteplugins.hitl")
 

@@ -12,7 +12,7 @@ from typing import Any, Final, Generic, Literal, TypeVar
 from pydantic import GetCoreSchemaHandler, GetJsonSchemaHandler, JsonValue
 from pydantic_core import CoreSchema, core_schema
 
-from .errors import InvalidParameter
+from ..errors import InvalidParameter
 
 # Our own keywords in JSON Schemas
 

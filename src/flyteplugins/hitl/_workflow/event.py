@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 import flyte
 from typing_extensions import TypedDict
 
-from ._concurrency import SyncAsync
-from ._types import Outcome, Status
+from .._core.concurrency import SyncAsync
+from .._core.types import Outcome, Status
 
 if TYPE_CHECKING:
-    from ._workflow.requests import WaitableRequest
+    from .requests import WaitableRequest
 
 T = TypeVar("T")
 

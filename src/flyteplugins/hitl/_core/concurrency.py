@@ -26,7 +26,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
 from flyte.syncify import syncify
 from typing_extensions import TypeVarTuple, Unpack
 
-from .errors import HitlError, StoreError
+from ..errors import HitlError, StoreError
 
 S = TypeVar("S")
 T = TypeVar("T")

@@ -1,0 +1,1 @@
+"""What all other packages build on: public types, settings, and concurrency."""
