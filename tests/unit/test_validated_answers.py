@@ -23,7 +23,7 @@ from flyteplugins.hitl.errors import (
     InvalidAnswer,
     RequestClosed,
     StoreUnavailable,
-    TooManyAnswers,
+    TooManyRequests,
 )
 from tests.unit.questions import FakeClock, create_request, question, submit_for_validation
 
@@ -271,7 +271,7 @@ async def test_the_rate_of_answers_is_limited(local_store: str, monkeypatch: pyt
     results = await asyncio.gather(*sent, return_exceptions=True)
     numbers = sorted(result.number for result in results if isinstance(result, Check))
     assert numbers == list(range(10, 10 + len(numbers)))
-    assert [type(result) for result in results].count(TooManyAnswers) == 20 - len(numbers) > 0
+    assert [type(result) for result in results].count(TooManyRequests) == 20 - len(numbers) > 0
     assert (await restarts.submit(request, 1, idempotency_key="k5")).number == 5
     assert (await restarts.submit(request, 2)).number == 10 + len(numbers)
 
@@ -285,7 +285,7 @@ async def test_a_key_belongs_to_its_answer_even_if_that_was_not_saved(
     with monkeypatch.context() as patched:
         patched.setattr("flyteplugins.hitl._events.answers.UNTHROTTLED_ANSWERS", 0)
         patched.setattr("flyteplugins.hitl._events.answers._MAX_TURNS", 0)
-        with pytest.raises(TooManyAnswers):
+        with pytest.raises(TooManyRequests):
             await restarts.submit(request, 3, idempotency_key="k")
 
     with pytest.raises(InvalidAnswer):

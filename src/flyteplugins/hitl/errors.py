@@ -17,7 +17,7 @@ HitlError                       500
 ├── MediaTypeRefused            415   the question doesn't accept this type of file
 ├── InvalidAnswer               422   the answer is invalid; has errors by field
 │   └── Invalid                 422   raised by a `validate=` function to reject an answer
-├── TooManyAnswers              429   too many requests for one question at a time
+├── TooManyRequests              429   too many requests for one question at a time
 ├── Declined                    500   raised by a tool whose call wasn't approved
 ├── AppUnavailable              503   no app can show the form
 ├── StoreError                  500
@@ -224,7 +224,7 @@ class Invalid(InvalidAnswer):
         self.args = (reasons,)
 
 
-class TooManyAnswers(HitlError):
+class TooManyRequests(HitlError):
     """So many requests for one question are being sent that this one wasn't handled. Send it again.
 
     Attributes:
@@ -232,7 +232,7 @@ class TooManyAnswers(HitlError):
     """
 
     status = HTTPStatus.TOO_MANY_REQUESTS
-    title = "Too many answers"
+    title = "Too many requests"
     retry_after_seconds: ClassVar[int] = 5
 
 

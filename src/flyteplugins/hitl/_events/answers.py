@@ -41,7 +41,7 @@ from ..errors import (
     InvalidAnswer,
     RequestClosed,
     StoreUnavailable,
-    TooManyAnswers,
+    TooManyRequests,
 )
 
 
@@ -293,7 +293,7 @@ class PendingAnswers:
 
         Raises:
             InvalidAnswer: Another answer was sent with the same idempotency key.
-            TooManyAnswers: Others are sending so many answers that this one didn't get its turn.
+            TooManyRequests: Others are sending so many answers that this one didn't get its turn.
         """
         length = await self._answers.length()
         recent = range(length)[-_MAX_RESENDS:]
@@ -319,9 +319,9 @@ class PendingAnswers:
                 return None
             if entry.nonce == answer.nonce:
                 return Check(number=number, response=answer)
-        raise TooManyAnswers(
+        raise TooManyRequests(
             "Too many answers to this question are being sent right now, so yours wasn't saved. Try again in "
-            f"{TooManyAnswers.retry_after_seconds} seconds."
+            f"{TooManyRequests.retry_after_seconds} seconds."
         )
 
     def path_of(self, number: int) -> str:

@@ -275,7 +275,7 @@ class Service:
             RequestClosed: There is another outcome.
             DeadlinePassed: The answer came too late.
             InvalidAnswer: The answer is invalid. The request stays open.
-            TooManyAnswers: Others are sending too many answers.
+            TooManyRequests: Others are sending too many answers.
             StoreUnavailable: It is unknown whether the answer was stored. Sending it again is safe.
         """
         await self.authorize(request, credentials)

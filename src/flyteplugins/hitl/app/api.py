@@ -19,7 +19,7 @@ from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE, Credentials
 from .._forms.form import Form
 from .._storage.records import Request, Response, status_of
-from ..errors import FieldError, InvalidAnswer, StoreError, TooManyAnswers
+from ..errors import FieldError, InvalidAnswer, StoreError, TooManyRequests
 from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
 from .state import (
@@ -222,7 +222,7 @@ async def state_for_page(
         await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))
         request = await state.service.request(request_id)
         response, check, current = await _read_state(state, request, submission)
-    except (StoreError, TooManyAnswers, asyncio.TimeoutError):
+    except (StoreError, TooManyRequests, asyncio.TimeoutError):
         return PageState(proof=proof)
     if response is None and state.ended_runs is not None:
         state.ended_runs.check_soon(request)

@@ -39,7 +39,7 @@ from ..errors import (
     RequestClosed,
     StoreError,
     StoreUnavailable,
-    TooManyAnswers,
+    TooManyRequests,
 )
 from .bodies import DecisionBody, FormAttempt, FormBody
 from .rendering import markup, render
@@ -174,7 +174,7 @@ def _as_hitl_error(error: Exception) -> tuple[HitlError, Mapping[str, str]]:
         return InvalidAnswer(*fields), {}
     if isinstance(error, HTTPException):
         return _http_error(HTTPStatus(error.status_code)), error.headers or {}
-    if isinstance(error, (StoreUnavailable, TooManyAnswers)):
+    if isinstance(error, (StoreUnavailable, TooManyRequests)):
         return error, {"Retry-After": str(error.retry_after_seconds)}
     if isinstance(error, HitlError):
         return error, {}
@@ -223,7 +223,7 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
         is_review = request is not None and request.question.review is not None
         if request is not None and isinstance(error, InvalidAnswer) and not is_review:
             return await form_page(http_request, request, body, error.errors, status=error.status)
-        if isinstance(error, (StoreUnavailable, TooManyAnswers)) and not is_review:
+        if isinstance(error, (StoreUnavailable, TooManyRequests)) and not is_review:
             secrets = (
                 frozenset() if request is None else await in_thread(form_to_fill(request).secret_names, body.entries)
             )

@@ -20,7 +20,7 @@ from .._events.links import Credentials, is_derived_key, proof_on_port
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
 from .._storage.records import REQUEST_ID, Request
-from ..errors import AccessDenied, HitlError, TooManyAnswers
+from ..errors import AccessDenied, HitlError, TooManyRequests
 
 _MAX_NAME_CHARACTERS = 200
 
@@ -122,13 +122,13 @@ def admit(connection: HTTPConnection, owner: str) -> None:
     An owner may use twice as many connections as are still free. So one gets many, but always leaves some for others.
 
     Raises:
-        TooManyAnswers: The owner has too many requests.
+        TooManyRequests: The owner has too many requests.
     """
     if hasattr(connection.state, "owner"):
         return
     limits = state_of(connection).limits
     if limits.requests[owner] >= max(_MIN_REQUESTS, 2 * (limits.max_requests - limits.requests.total())):
-        raise TooManyAnswers("The app is busy with too many requests like this one. Try again in a moment.")
+        raise TooManyRequests("The app is busy with too many requests like this one. Try again in a moment.")
     connection.state.owner = owner
     limits.requests[owner] += 1
 

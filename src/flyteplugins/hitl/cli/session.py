@@ -36,7 +36,7 @@ from ..errors import (
     ReviewMoved,
     StoreRefused,
     StoreUnavailable,
-    TooManyAnswers,
+    TooManyRequests,
 )
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -59,7 +59,7 @@ _EXIT_CODES: dict[type[HitlError], ExitCode] = {
     RequestClosed: ExitCode.CLOSED,
     ReviewMoved: ExitCode.CLOSED,
     InvalidAnswer: ExitCode.REJECTED,
-    TooManyAnswers: ExitCode.REJECTED,
+    TooManyRequests: ExitCode.REJECTED,
     BodyTooLarge: ExitCode.REJECTED,
     MediaTypeRefused: ExitCode.REJECTED,
     StoreUnavailable: ExitCode.STORE,
