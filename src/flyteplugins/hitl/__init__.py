@@ -11,10 +11,10 @@ approved: bool = await event.wait.aio()
 from typing import TYPE_CHECKING as _TYPE_CHECKING
 
 from ._ask import approve, choose, choose_several, edit, new_event, new_review, requires_approval, review
+from ._core.event import Event
 from ._core.types import Approval, Change, Channel, FrameChange, Outcome, ReasonRequired, Status, Upload, register
 from ._core.version import __version__
 from ._flyte.env import configure, env, image
-from ._workflow.event import Event
 from .errors import Declined, Invalid
 
 if _TYPE_CHECKING:

@@ -29,9 +29,9 @@ from pydantic import Field
 from typing_extensions import Unpack
 
 from ._core.concurrency import SyncAsync, background
+from ._core.event import Duration, Event, EventOptions, Labels, Notify, wait_or_close
 from ._core.types import UNSET, Approval, ReasonRequired, ReasonTo
 from ._text import short_repr
-from ._workflow.event import Duration, Event, EventOptions, Labels, Notify, wait_or_close
 from .errors import InvalidParameter, UnsupportedType
 
 T = TypeVar("T")

@@ -17,7 +17,7 @@ HitlError                       500
 ├── MediaTypeRefused            415   the question doesn't accept this type of file
 ├── InvalidAnswer               422   the answer is invalid; has errors by field
 │   └── Invalid                 422   raised by a `validate=` function to reject an answer
-├── TooManyRequests              429   too many requests for one question at a time
+├── TooManyRequests             429   too many requests for one question at a time
 ├── Declined                    500   raised by a tool whose call wasn't approved
 ├── AppUnavailable              503   no app can show the form
 ├── StoreError                  500

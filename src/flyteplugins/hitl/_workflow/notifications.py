@@ -42,7 +42,7 @@ from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable
 if TYPE_CHECKING:
     from concurrent.futures import Future
 
-    from .event import Event
+    from .._core.event import Event
 
 T = TypeVar("T")
 

@@ -21,6 +21,7 @@ from pydantic_core import PydanticSerializationError, to_json, to_jsonable_pytho
 
 from .._content import store_attachments
 from .._core.concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
+from .._core.event import Event, Labels
 from .._core.settings import Settings
 from .._core.types import UNSET, Outcome, Status
 from .._events.answers import Validate, run_validator
@@ -59,7 +60,6 @@ from ..errors import (
     FieldError,
     InvalidParameter,
 )
-from .event import Event, Labels
 from .notifications import parse_addresses
 from .runtime import Runtime, current_runtime
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import show
 from .._core.concurrency import in_daemon_thread
+from .._core.event import Event, wait_or_close
 from .._core.types import Status
 from .._flyte import context
 from .._forms.tool_arguments import Parameters, strings_in, to_stable_json
@@ -23,7 +24,6 @@ from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT
 from .._storage.store import new_nonce
 from .._text import invisible_characters
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
-from .event import Event, wait_or_close
 from .requests import create_event, validate_key
 from .runtime import current_runtime
 from .terminal import READ_ONLY, print_message

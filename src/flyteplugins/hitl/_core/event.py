@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 import flyte
 from typing_extensions import TypedDict
 
-from .._core.concurrency import SyncAsync
-from .._core.types import Outcome, Status
+from .concurrency import SyncAsync
+from .types import Outcome, Status
 
 if TYPE_CHECKING:
-    from .requests import WaitableRequest
+    from .._workflow.requests import WaitableRequest
 
 T = TypeVar("T")
 
