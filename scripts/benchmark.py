@@ -121,7 +121,7 @@ def serve_earlier(port: int) -> None:
     import uvicorn
 
     app: Any = import_module("flyteplugins.hitl._app").app
-    module: Any = import_module("flyteplugins.hitl._core.event")
+    module: Any = import_module("flyteplugins.hitl._event")
     request_path = module._get_request_path
 
     def path_in_folder(request_id: str) -> str:
