@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 import re
@@ -10,6 +11,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from flyteplugins.hitl._events.service import Service
+from flyteplugins.hitl._events.waiter import Waiter
 from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
 from flyteplugins.hitl.cli import doctor
 from flyteplugins.hitl.errors import RequestClosed, StoreUnavailable
@@ -66,6 +68,7 @@ async def test_correcting_a_clock_does_not_close_a_question_early(store_url: str
 
     clock.set(minutes=0)
 
+    assert await app.status(request) == "pending"
     assert await app.settle(request) is None
     assert (await answer_request(app, request, "7")).status == "completed"
 
@@ -92,6 +95,24 @@ async def test_a_wrong_clock_is_not_trusted_after_a_failed_measurement(
         await task.links()
         with pytest.raises(StoreUnavailable):
             await app.settle(request)
+        with pytest.raises(StoreUnavailable):
+            await app.status(request)
+        with pytest.raises(StoreUnavailable):
+            await create_request(task, question(bool), timeout_seconds=120)
+        with pytest.raises(StoreUnavailable):
+            await answer_request(task, request, "7")
 
     assert await app.settle(request) is None
     assert await app.settle(await create_request(task, question(str), timeout_seconds=120)) is None
+
+
+async def test_correcting_a_clock_does_not_delay_a_deadline(local_store: str) -> None:
+    store, clock = Store.at(local_store), WrongClock(minutes=5)
+    task = Service(store, clock=StoreClock(store, clock))
+    request = await create_request(task, question(int), timeout_seconds=1)
+    waiting = asyncio.create_task(Waiter(task).outcome(request, 600))
+    await asyncio.sleep(0.3)
+
+    clock.set(minutes=0)
+
+    assert (await asyncio.wait_for(waiting, 30)).status == "timed_out"

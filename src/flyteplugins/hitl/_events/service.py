@@ -73,6 +73,11 @@ class Service:
             await self.clock.sync(is_required=is_required)
         return self.clock.now()
 
+    async def now_for(self, request: Request, response: Response | None = None) -> datetime:
+        """The current time. If a request without a response seems late, only the store's clock can confirm that."""
+        now = await self.now()
+        return await self.now(is_required=True) if response is None and request.is_past_deadline(now) else now
+
     async def links(self) -> Links:
         """Signs and checks with the store's key, which is created when it is first needed."""
 
@@ -133,7 +138,7 @@ class Service:
                 generation=generation,
             )
             request_id = links.request_id(origin_id, identity)
-            now = await self.now()
+            now = await self.now(is_required=timeout_seconds is not None)
             request = Request(
                 nonce=new_nonce(),
                 request_id=request_id,
@@ -252,7 +257,8 @@ class Service:
 
     async def status(self, request: Request) -> Status:
         response, latest = await self.response(request), await self.latest_check(request)
-        return status_of(request, response, self.clock.now(), is_unchecked=latest is not None and latest.is_open)
+        now = await self.now_for(request, response)
+        return status_of(request, response, now, is_unchecked=latest is not None and latest.is_open)
 
     def pending_answers(self, request: Request) -> PendingAnswers:
         """The answers to a request that the workflow has to validate."""
@@ -279,7 +285,7 @@ class Service:
             StoreUnavailable: It is unknown whether the answer was stored. Sending it again is safe.
         """
         await self.authorize(request, credentials)
-        now = await self.now()
+        now = await self.now(is_required=request.deadline is not None)
         outcome = None
         # For other answers, the write below finds out whether there is an outcome.
         if request.question.is_validated or request.process is not None or request.is_past_deadline(now):
@@ -348,8 +354,7 @@ class Service:
             checked = await self.pending_answers(request).latest_checked()
             if checked is not None and checked.state == "accepted":
                 return await self._decide(request, await self.pending_answers(request).answer(checked))
-        seems_expired = request.is_past_deadline(self.clock.now())
-        is_expired = seems_expired and request.is_past_deadline(await self.now(is_required=True))
+        is_expired = request.is_past_deadline(await self.now_for(request))
         if is_expired and (not request.question.is_validated or await self.pending_answers(request).close()):
             return await self.expire(request)
         if has_process_ended(request.process):

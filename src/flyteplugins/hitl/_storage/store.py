@@ -25,6 +25,9 @@ _PROBE_WRITERS = 4
 _SYNC_SECONDS = 300.0
 """How long a measured difference is trusted."""
 
+_RETRY_SECONDS = 15.0
+"""The pause after a failed measurement, unless a deadline depends on it."""
+
 _STEP_SECONDS = 1.0
 """A machine's clock that moves this much against the monotonic one was set, or the machine slept."""
 
@@ -231,7 +234,7 @@ class StoreClock:
         self._store = store
         self._machine = machine or SystemClock()
         self._difference = timedelta()
-        self._measured = -_SYNC_SECONDS
+        self._next_sync = -math.inf
         self._lead = self._lead_now()
         self._is_known = False
 
@@ -245,23 +248,22 @@ class StoreClock:
         be reached, the last known difference stays.
 
         Args:
-            is_required: Whether an outage raises `StoreUnavailable` if no difference is known yet.
+            is_required: Whether an outage raises `StoreUnavailable` if the difference is unknown.
         """
         lead = self._lead_now()
         if abs(lead - self._lead) > _STEP_SECONDS:
             # Right away, for others who need the time while this measures.
             self._difference -= timedelta(seconds=lead - self._lead)
-            self._lead, self._measured = lead, -_SYNC_SECONDS
+            self._lead, self._next_sync, self._is_known = lead, -math.inf, False
         must_measure = is_required and not self._is_known
-        if time.monotonic() - self._measured < _SYNC_SECONDS and not must_measure:
+        if time.monotonic() < self._next_sync and not must_measure:
             return
         # Before the first `await`, so that concurrent calls don't all measure.
-        self._measured, before = time.monotonic(), self._measured
+        self._next_sync = time.monotonic() + _RETRY_SECONDS
         try:
             self._difference = await asyncio.wait_for(self._measure(), None if must_measure else _MEASURE_SECONDS)
-            self._is_known = True
+            self._next_sync, self._is_known = time.monotonic() + _SYNC_SECONDS, True
         except (StoreUnavailable, asyncio.TimeoutError) as error:
-            self._measured = before
             if must_measure and isinstance(error, StoreUnavailable) and error.retry_for_seconds == math.inf:
                 raise
             logger.debug("Could not read the store's clock: %s", error)

@@ -241,4 +241,5 @@ async def _read_state(
     # Read last, because the check may have closed the question in the meantime.
     response = await state.service.response(request)
     is_unchecked = latest is not None and latest.is_open
-    return response, check, status_of(request, response, state.service.clock.now(), is_unchecked=is_unchecked)
+    now = await state.service.now_for(request, response)
+    return response, check, status_of(request, response, now, is_unchecked=is_unchecked)

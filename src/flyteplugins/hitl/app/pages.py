@@ -57,7 +57,7 @@ async def form(
             return await check_page(http_request, request, own, is_own=True)
         latest = await state.service.latest_check(request)
         is_checking = latest is not None and latest.is_open
-        if not request.is_past_deadline(state.service.clock.now()):
+        if not request.is_past_deadline(await state.service.now_for(request)):
             if own is not None:
                 state.unconfirmed.discard(request.request_id)
             if request.question.review is not None:
