@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import time
 from datetime import datetime, timezone
-from typing import Any, Literal
+from typing import Annotated, Any, Literal
 from urllib.parse import urljoin
 
 import httpx
 import pytest
-from pydantic import BaseModel
+from pydantic import AfterValidator, BaseModel
 
 from tests.support.pages import parse_page
 from tests.support.sites import Question, Site, snapshot
@@ -267,3 +267,28 @@ def test_decisions_that_are_too_long_together_are_rejected(site: Site) -> None:
     assert reply.status_code == 422
     assert "bytes" in reply.json()["detail"]
     assert read_progress(site, link)["decided"] == {}
+
+
+def _below_ten(number: int) -> int:
+    assert number < 10
+    return number
+
+
+@pytest.mark.parametrize(
+    ("data_type", "validate", "expected"),
+    [
+        (Annotated[int, AfterValidator(_below_ten)], None, [1, None]),
+        (int, lambda decisions: {"1": "Too high."} if decisions[1] else None, [1, None]),
+        (int, lambda decisions: "Over budget.", [0, 0]),
+    ],
+    ids=["by the type", "one item", "the whole review"],
+)
+def test_invalid_decisions_do_not_count_at_the_deadline(
+    site: Site, data_type: Any, validate: Any, expected: object
+) -> None:
+    link = site.review(
+        ["a", "b"], data_type, validate=validate, allow_partial=True, on_timeout=[0, 0], timeout_seconds=4
+    )
+    assert save_decisions(site, link, {0: 1, 1: 99}).status_code == 200
+    assert link.wait() == expected
+    assert "that pass its checks" in site.client.get(link.form_url).text

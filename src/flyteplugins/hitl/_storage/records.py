@@ -298,7 +298,8 @@ class Response(RequestRecord):
         """Whether the deadline closed a review with the decisions made until then."""
         review = request.question.review
         has_decisions = review is not None and review.allow_partial and self.value is not None
-        return self.status == "timed_out" and has_decisions
+        fallback = request.question.on_timeout
+        return self.status == "timed_out" and has_decisions and (fallback is None or self.value != fallback.value)
 
 
 def status_of(request: Request, response: Response | None, now: datetime, *, is_unchecked: bool = False) -> Status:

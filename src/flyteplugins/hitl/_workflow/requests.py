@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import json
+import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
@@ -63,6 +64,8 @@ from ..errors import (
 from .notifications import parse_addresses
 from .runtime import Runtime, current_runtime
 
+logger = logging.getLogger("flyteplugins.hitl")
+
 T = TypeVar("T")
 R = TypeVar("R")
 
@@ -95,6 +98,7 @@ class WaitableRequest(Generic[T]):
 
     async def cancel(self, reason: str) -> Outcome[T]:
         response = await self._retry(lambda: self.runtime.service.cancel(self.request, reason), "cancel")
+        response = await self._without_invalid_decisions(response)
         await self.runtime.show(self.link, response)
         return await self._outcome(response)
 
@@ -109,7 +113,21 @@ class WaitableRequest(Generic[T]):
         await check_obstore()
         check = self._errors if self.request.question.is_validated else None
         response = await self.runtime.outcome(self.request, self.interval, check)
+        response = await self._without_invalid_decisions(response)
         await self.runtime.show(self.link, response)
+        return response
+
+    async def _without_invalid_decisions(self, response: Response) -> Response:
+        """Validates the decisions that a review had at its deadline, because nobody submitted them."""
+        question = self.request.question
+        while question.is_validated and response.is_partial(self.request) and (errors := await self._errors(response)):
+            logger.warning("Ignoring decisions on “%s”: %s", clean_line(question.name), clean_line(errors[0].reason))
+            invalid = {error.field.removeprefix(f"{ROOT}.").partition(".")[0] for error in errors}
+            saved: Any = response.value
+            kept: Any = [None if str(number) in invalid else each for number, each in enumerate(saved)]
+            if kept == saved or all(each is None for each in kept):  # Then it times out as if nobody had decided.
+                kept = None if question.on_timeout is None else question.on_timeout.value
+            response = response.model_copy(update={"value": kept})
         return response
 
     async def _errors(self, response: Response) -> Sequence[FieldError]:

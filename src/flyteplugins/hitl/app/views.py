@@ -165,6 +165,7 @@ async def outcome_page(
             "closed_at": request.deadline if response is None else response.responded_at,
             "answer": None if response is None or not response.has_value(request) else _format_value(form, value),
             "is_long": form.kind in ("str", "json"),
+            "is_unchecked": response is not None and response.is_partial(request) and request.question.is_validated,
             "has_secrets": form.takes_secrets,
             "changes": changes,
             "is_table": form.kind == "frame",
