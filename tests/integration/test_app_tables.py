@@ -157,3 +157,16 @@ def test_damaged_table_accepts_no_answer(site: Site) -> None:
         assert site.outcome(link) is None
     finally:
         open_store(site.store).put(path, original)
+
+
+@pytest.mark.parametrize(
+    ("unit", "zone", "time"),
+    [
+        ("us", "America/New_York", "9999-12-31 23:59:59"),
+        ("us", "Europe/Berlin", "0001-01-01"),
+        ("ns", "Europe/Berlin", "2262-04-11T23:47:16Z"),
+    ],
+)
+def test_time_that_does_not_fit_in_the_zone_is_rejected(site: Site, unit: Any, zone: str, time: str) -> None:
+    link = site.ask(pd.DataFrame, initial=pd.DataFrame({"at": [pd.Timestamp("2020-01-01", tz=zone).as_unit(unit)]}))
+    assert site.send_json(link, {"edited": [[0, 0, time]]}).status_code == 422

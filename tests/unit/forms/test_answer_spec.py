@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 import sys
 import typing
 from dataclasses import dataclass
@@ -10,7 +11,7 @@ from decimal import Decimal
 from typing import Annotated, Any, Literal, Optional
 
 import pytest
-from pydantic import BaseModel, Field, SecretStr, computed_field, field_validator
+from pydantic import BaseModel, Field, JsonValue, SecretStr, computed_field, field_validator
 
 from flyteplugins.hitl._core import types
 from flyteplugins.hitl._core.types import register
@@ -262,3 +263,14 @@ def test_recursive_typed_dicts_need_python_3_12() -> None:
 def test_initial_values_that_json_lacks_get_advice(data_type: Any, value: object, advice: str) -> None:
     with pytest.raises(InvalidParameter, match=advice):
         initial_json(spec(data_type), value)
+
+
+@pytest.mark.parametrize(
+    ("data_type", "value"), [(set[Any], [[1]]), (set[JsonValue], [[1]]), (re.Pattern, "a{99999999999}")]
+)
+def test_the_workflow_rejects_what_python_cannot_build(data_type: Any, value: Any) -> None:
+    spec = AnswerForm(data_type).answer
+
+    assert spec.needs_workflow
+    with pytest.raises(InvalidValue):
+        spec.from_json(value)

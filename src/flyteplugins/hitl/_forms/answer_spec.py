@@ -180,6 +180,8 @@ class PydanticSpec(AnswerSpec[T]):
             made = self._adapter.validate_json(json.dumps(value))
         except ValidationError as error:
             raise InvalidValue(*_problems(error)) from None
+        except (OverflowError, RecursionError):
+            raise InvalidValue("A value is too large, or nested too deeply.") from None
         # Pydantic's time zone equals `timezone.utc`, but isn't the same object.
         return made.astimezone(timezone.utc) if isinstance(made, datetime) and made.tzinfo else made
 

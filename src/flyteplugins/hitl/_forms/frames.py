@@ -113,8 +113,12 @@ def parse_timestamp(text: str, unit: str, zone: str | None) -> int:
     elif not moment.tzinfo:
         moment = _in_zone(moment, zone)
     count: int = (moment - _EPOCH) // _SECOND * 10**digits + int(typed_digits.ljust(digits, "0") or "0")
-    if abs(count) >= 2**63:
+    if abs(count) >= 2**63 - (0 if zone is None else 86_400 * 10**digits):  # The local time has to fit, too.
         raise InvalidValue("The column only holds times from 1678 to 2261.")
+    try:
+        moment.astimezone(timezone.utc).astimezone(find_zone(zone or "UTC") or timezone.utc)
+    except OverflowError:
+        raise InvalidValue("The year must be from 1 to 9999, both in UTC and in the column's time zone.") from None
     return count
 
 

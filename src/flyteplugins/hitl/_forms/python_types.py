@@ -294,10 +294,14 @@ def _has_hidden_rules(schema: Any, answer: Mapping[str, Any]) -> bool:
         or callable(schema.get("discriminator"))
         or (schema["type"] == "dict" and not _keys_are_text(schema.get("keys_schema")))
         # Python can't put lists and dicts into a set.
-        or (schema["type"] in ("set", "frozenset") and answer.get("items") == {})
+        or (schema["type"] in ("set", "frozenset") and any(map(_is_any_json, subschemas(answer.get("items")))))
         # Whether a date is in the past depends on when you ask, so the workflow checks it last.
         or bool(schema.get("now_op"))
     )
+
+
+def _is_any_json(schema: Mapping[str, Any]) -> bool:
+    return not schema or "JsonValue" in schema.get("$ref", "")
 
 
 def _is_in_schema(function: Any, kind: str, answer: Mapping[str, Any]) -> bool:
