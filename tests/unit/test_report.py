@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import dataclasses
 import html
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -102,7 +103,8 @@ async def test_other_users_cannot_read_a_local_report(service: Service, in_task:
         await show_in_report(link, None)
         await flyte.report.flush.aio()
 
-        assert link.token in await asyncio.to_thread(in_task.read_text)
+        while link.token not in await asyncio.to_thread(in_task.read_text):  # noqa: ASYNC110
+            await asyncio.sleep(0.05)  # The save in the background empties the file for a moment.
         assert in_task.parent.stat().st_mode & 0o077 == 0
         assert link.token not in opened_by_another.read()
 
@@ -187,3 +189,29 @@ async def test_if_a_report_cannot_be_saved_the_task_continues(
     assert "couldn't be added to the task's report" in caplog.text
     assert f"flyte hitl link {link.request.request_id}" in caplog.text
     assert link.token not in caplog.text
+
+
+@pytest.mark.asyncio
+async def test_on_a_full_disk_flyte_does_not_save_the_report_at_the_end(
+    service: Service, in_task: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    link = await link_to(service)
+    await show_in_report(link, None)
+    assert flyte.report.current_report().has_content()
+
+    monkeypatch.setattr(os, "statvfs", lambda _: os.statvfs_result([0] * 10))
+    await show_in_report(link, None)
+    assert not flyte.report.current_report().has_content()
+
+
+@pytest.mark.asyncio
+async def test_no_links_if_another_user_can_redirect_the_report(service: Service, tmp_path: Path) -> None:
+    link, shared = await link_to(service), tmp_path / "shared"
+    (tmp_path / "own" / "outputs").mkdir(parents=True)
+    shared.mkdir()
+    shared.chmod(0o777)
+    (shared / "link").symlink_to(tmp_path / "own")
+
+    with entered(task_context(shared / "link")):
+        await show_in_report(link, None)
+        assert link.token not in tab()

@@ -228,6 +228,7 @@ def open_store(url: str, settings: Settings) -> Store:
 
 REPORT_TAB = "Human input"
 
+_REPORT_BYTES = 10 * 1024 * 1024  # Enough for thousands of questions.
 _SAVE_PAUSE = 1.0
 """Minimum time between two saves of the report, in seconds. Flyte always saves all of it."""
 
@@ -250,14 +251,15 @@ async def show_in_report(link: FormLink, response: Response | None) -> None:
     attempt.sections.setdefault(request_id, "")
     # A long prompt takes a while to render.
     attempt.sections[request_id] = await in_thread(_section, link, response)
-    is_private = _protect_report()
+    folder = _local_report_folder()
+    is_private = folder is None or _protect_report(folder)
 
     def content() -> str:
         return _template("report.html").render(sections=list(attempt.sections.values())) if is_private else _NOT_PRIVATE
 
     tab = flyte.report.get_tab(REPORT_TAB)
-    # Flyte doesn't save a report if the content list of every tab is empty.
-    tab.replace("")
+    # If any tab has content, Flyte saves the report at the end of the task. On a full disk, that fails the task.
+    tab.content = [""] if folder is None or _has_room(folder) else []
     tab.get_html = content  # type: ignore[method-assign]
     with suppress(RuntimeError):  # The interpreter is shutting down.
         background.submit(partial(_save_report, attempt, content, request_id), copy_context())
@@ -307,27 +309,40 @@ def _can_save_report() -> bool:
     return isinstance(flyte.report.Report("").get_final_report(), str)
 
 
-def _protect_report() -> bool:
-    """Makes the report of a local task private, and returns whether it is. Flyte writes it readable for every user."""
+def _local_report_folder() -> Path | None:
     context = flyte.ctx()
-    if context.mode != "local" or "://" in context.output_path or os.name != "posix":
-        return True
-    folder = Path(context.output_path).resolve()
+    is_local = context.mode == "local" and "://" not in context.output_path and os.name == "posix"
+    return Path(context.output_path).absolute() if is_local else None
+
+
+def _has_room(folder: Path) -> bool:
     try:
+        disk = os.statvfs(folder)
+    except OSError:
+        return False
+    return disk.f_bavail * disk.f_frsize > _REPORT_BYTES and (disk.f_favail > 0 or disk.f_files == 0)
+
+
+def _protect_report(folder: Path) -> bool:
+    """Makes the report of a local task private, and returns whether it is. Flyte writes it readable for every user."""
+    try:
+        # With and without symbolic links, because their owners can change where they lead.
+        if any(map(_is_replaceable, (*reversed(folder.parents), *folder.resolve().parents))):
+            return False
         if folder.stat().st_mode & 0o077:
             folder.chmod(0o700)
             # Another user may have opened the old file, and would see what is written to it from now on.
             (folder / "report.html").unlink(missing_ok=True)
-        return not any(map(_is_replaceable, (folder, *folder.parents)))
+        return not any(map(_is_replaceable, (folder, folder.resolve())))
     except OSError:
         return False
 
 
 def _is_replaceable(folder: Path) -> bool:
     """Whether another user can replace it with their own folder."""
-    status = folder.stat()
-    is_open_to_all = bool(status.st_mode & stat.S_IWOTH) and not status.st_mode & stat.S_ISVTX
-    return is_open_to_all or status.st_uid not in (0, os.geteuid())
+    mode = folder.stat().st_mode
+    is_open_to_all = bool(mode & stat.S_IWOTH) and not mode & stat.S_ISVTX
+    return is_open_to_all or folder.lstat().st_uid not in (0, os.geteuid())
 
 
 async def _save_report(attempt: Attempt, content: Callable[[], str], request_id: str) -> None:
