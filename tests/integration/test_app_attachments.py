@@ -265,3 +265,8 @@ def test_addresses_that_a_page_loads_do_not_contain_the_token(site: Site) -> Non
         (f"form/{link.request_id}/state", keys[0]),
     ):
         assert site.client.get(f"/{address}?key={key}").status_code == 403
+
+
+def test_small_attachments_need_no_temporary_folder(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tempfile.tempdir", "/dev/full")
+    assert "accuracy" in site.client.get(site.ask(show={"accuracy": 1}).form_url).text

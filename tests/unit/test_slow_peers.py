@@ -28,12 +28,14 @@ def test_a_slow_reply_does_not_block(beginning: bytes) -> None:
     assert "no complete answer within 0.5 seconds" in probed.detail
 
 
-def test_reply_is_sent_after_the_app_is_done() -> None:
+@pytest.mark.parametrize("pieces", [1, 2], ids=["short", "long, without room for a temporary file"])
+def test_reply_is_sent_after_the_app_is_done(pieces: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise, a client that doesn't read would keep the app's slots."""
     events: list[str] = []
+    monkeypatch.setattr("tempfile.tempdir", "/dev/full")
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
-        await PlainTextResponse("text")(scope, receive, send)
+        await PlainTextResponse("x" * 50_000 * pieces)(scope, receive, send)
         events.append("done")
 
     async def receive() -> Message:
@@ -43,4 +45,4 @@ def test_reply_is_sent_after_the_app_is_done() -> None:
         events.append(message["type"])
 
     asyncio.run(BufferingMiddleware(app)({"type": "http"}, receive, send))
-    assert events == ["done", "http.response.start", "http.response.body"]
+    assert events == ["done", "http.response.start"] + ["http.response.body"] * pieces

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import re
 import tempfile
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +15,7 @@ from .._core.concurrency import in_thread
 from .._storage.blobs import Blobs, ChangedWhileRead
 from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of
-from ..errors import InvalidParameter
+from ..errors import InvalidParameter, StoreUnavailable
 from .attachments import CannotShow, Workspace
 from .converters import to_draft, to_show_object
 
@@ -40,6 +42,10 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
         except CannotShow as error:
             raise InvalidParameter(f"{parameter}: {error}") from None
         except (OSError, ChangedWhileRead) as error:
+            if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+                raise StoreUnavailable(
+                    f"{parameter} needs a temporary file. Free up disk space, or set TMPDIR."
+                ) from None
             reason = "it changed in the meantime" if isinstance(error, ChangedWhileRead) else str(error)
             raise InvalidParameter(
                 f"{parameter} couldn't be read completely: {reason}. Finish writing the file before you show it."
@@ -48,9 +54,12 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
 
 
 async def _store_attachment(thing: object, number: int, blobs: Blobs) -> Attachment:
-    # After a cancellation, the thread may still write here.
-    with tempfile.TemporaryDirectory(prefix="hitl-show-", ignore_cleanup_errors=True) as folder:
-        workspace = Workspace(folder=Path(folder), stem=f"shown-{number + 1}")
+    def new_folder() -> Path:
+        # After a cancellation, the thread may still write here.
+        return Path(folders.enter_context(tempfile.TemporaryDirectory(prefix="hitl-show-", ignore_cleanup_errors=True)))
+
+    with ExitStack() as folders:
+        workspace = Workspace(new_folder=new_folder, stem=f"shown-{number + 1}")
         shown = await in_thread(to_show_object, thing, workspace)
         _check_labels(shown)
         draft = await in_thread(to_draft, shown, workspace)

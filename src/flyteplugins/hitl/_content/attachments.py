@@ -8,6 +8,7 @@ import os
 import re
 import shutil
 import stat
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -106,11 +107,11 @@ class Workspace:
     """Where one object is converted.
 
     Attributes:
-        folder: A temporary folder for large files.
+        new_folder: Creates a temporary folder for large files.
         stem: The file name without its suffix, for objects without a name.
     """
 
-    folder: Path
+    new_folder: Callable[[], Path]
     stem: str
 
     def name_file(self, source: Source, name: str, suffix: str = "") -> Source:
@@ -205,7 +206,7 @@ def _open_path(path: Path, file_name: str = "") -> Source:
 
 def _download(value: Any, workspace: Workspace) -> Path:
     """Downloads a file once, although it is opened to detect its type and again to convert it."""
-    copy = workspace.folder / f"copy-{id(value)}"
+    copy = workspace.new_folder() / f"copy-{id(value)}"
     if copy.exists():
         return copy
     try:

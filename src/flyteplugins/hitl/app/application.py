@@ -8,9 +8,11 @@ from functools import cached_property
 from io import BytesIO
 from tempfile import TemporaryFile
 from typing import IO, Any
+from weakref import WeakKeyDictionary
 
 from fastapi.applications import FastAPI
 from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
+from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from .._core.concurrency import in_thread
@@ -130,6 +132,9 @@ class HeadersMiddleware:
         await self._app(inner, receive, send_with_headers)
 
 
+_MAX_BYTES_IN_MEMORY = 32 * 1024 * 1024
+_DISK_FULL = "The app can't send this reply, because its disk for temporary files is full. Try again in a moment."
+
 _PIECE_BYTES = 64 * 1024
 """uvicorn waits for the client after each piece of a reply."""
 
@@ -139,6 +144,7 @@ class BufferingMiddleware:
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
+        self._in_memory: WeakKeyDictionary[IO[bytes], int] = WeakKeyDictionary()  # Long replies, and their sizes.
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         held: list[Message] = []
@@ -159,9 +165,13 @@ class BufferingMiddleware:
             else:
                 try:
                     long_body = await in_thread(_temporary_file, body)
-                except OSError:  # The disk is full. The request keeps its turn, which limits the replies in memory.
-                    await flush()
-                    await _send_file(BytesIO(body), send)
+                except OSError:  # The disk is full.
+                    if sum(size for each, size in self._in_memory.items() if not each.closed) < _MAX_BYTES_IN_MEMORY:
+                        long_body = BytesIO(body)
+                        self._in_memory[long_body] = len(body)
+                    else:
+                        held.clear()
+                        await PlainTextResponse(_DISK_FULL, 503, SECURITY_HEADERS)(scope, receive, buffer)
 
         await self._app(scope, receive, buffer)
         await flush()
