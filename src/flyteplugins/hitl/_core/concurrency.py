@@ -171,13 +171,16 @@ async def wait_for_event(event: asyncio.Event, seconds: float) -> bool:
 
 async def gather_limited(calls: Iterable[Awaitable[T]], at_once: int = 16) -> list[T]:
     """Works like `asyncio.gather`, but with a limited number of calls at a time."""
-    slots = asyncio.Semaphore(at_once)
+    # Takes each call only when it can start, so that a cancellation leaves no coroutine that was never awaited.
+    remaining = enumerate(calls)
+    results: dict[int, T] = {}
 
-    async def limited(call: Awaitable[T]) -> T:
-        async with slots:
-            return await call
+    async def work() -> None:
+        for number, call in remaining:
+            results[number] = await call
 
-    return await asyncio.gather(*map(limited, calls))
+    await asyncio.gather(*(work() for _ in range(at_once)))
+    return [results[number] for number in range(len(results))]
 
 
 class Once(Generic[T]):
