@@ -13,7 +13,7 @@ import socket
 import sys
 import threading
 import webbrowser
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode
@@ -77,20 +77,32 @@ async def open_link(url: str) -> bool:
 
     Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
     """
-    path, is_open = f"/{secrets.token_urlsafe(16)}", asyncio.Event()
+    path, is_open, loop = f"/{secrets.token_urlsafe(16)}", asyncio.Event(), asyncio.get_running_loop()
 
-    async def redirect(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with closing(writer), suppress(OSError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError):
-            ends = writer.get_extra_info("peername"), writer.get_extra_info("sockname")
-            if not await in_thread(_is_own_connection, *ends):
-                return
-            if (await reader.readuntil(b"\r\n\r\n")).startswith(f"GET {path} ".encode()) and not is_open.is_set():
-                writer.write(f"HTTP/1.1 303 See Other\r\nLocation: {url}\r\nContent-Length: 0\r\n\r\n".encode())
+    async def redirect(client: socket.socket) -> None:
+        with client, suppress(OSError):
+            if (await loop.sock_recv(client, 65536)).startswith(f"GET {path} ".encode()) and not is_open.is_set():
+                client.send(f"HTTP/1.1 303 See Other\r\nLocation: {url}\r\nContent-Length: 0\r\n\r\n".encode())
                 is_open.set()
 
-    with closing(await asyncio.start_server(redirect, LOOPBACK)) as server:
-        address = f"http://{LOOPBACK}:{server.sockets[0].getsockname()[1]}{path}"
-        return await in_daemon_thread(webbrowser.open, address) and await wait_for_event(is_open, _START_SECONDS)
+    async def accept() -> None:
+        # One at a time, so that other users can't use up the files of this process.
+        while True:
+            client, address = await loop.sock_accept(listener)
+            with client:
+                if await in_thread(_is_own_connection, address, listener.getsockname()):
+                    tasks.append(asyncio.create_task(redirect(client.dup())))
+
+    with listen(None) as listener:
+        listener.setblocking(False)
+        tasks = [asyncio.create_task(accept())]
+        try:
+            address = f"http://{LOOPBACK}:{listener.getsockname()[1]}{path}"
+            return await in_daemon_thread(webbrowser.open, address) and await wait_for_event(is_open, _START_SECONDS)
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
 
 
 def _is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
