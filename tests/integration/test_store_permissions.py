@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 from pathlib import Path
 
 import pytest
 
-from tests.support.sites import running_site
+from tests.support.sites import local_app, running_site
 
 
 @pytest.mark.parametrize(("folder_mode", "others_can_read"), [(0o755, False), (0o777, True)])
@@ -21,3 +23,13 @@ def test_other_users_can_read_only_a_store_in_a_shared_folder(
     modes = {path.relative_to(store): path.stat().st_mode & 0o077 for path in store.rglob("*")}
     assert len(modes) > 10
     assert all(modes.values()) if others_can_read else not any(modes.values()), modes
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="creates a folder for another user")
+def test_warning_if_another_user_created_the_folder_first(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    tmp_path.chmod(0o1777)
+    (tmp_path / "taken").mkdir()
+    shutil.chown(tmp_path / "taken", "nobody")
+    with local_app(str(tmp_path / "taken" / "store")) as app:
+        app.ask()
+    assert "taken belongs to another user" in caplog.text

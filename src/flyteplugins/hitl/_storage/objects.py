@@ -6,11 +6,13 @@ import asyncio
 import atexit
 import contextlib
 import errno
+import logging
 import math
 import os
 import re
 import secrets
 import shutil
+import stat
 import sys
 import tempfile
 import threading
@@ -41,6 +43,8 @@ if TYPE_CHECKING:
 
 if sys.platform == "darwin":
     from fcntl import F_FULLFSYNC, fcntl
+
+logger = logging.getLogger("flyteplugins.hitl")
 
 T = TypeVar("T")
 Mode = Literal["create", "overwrite"]
@@ -528,6 +532,10 @@ class LocalFolder:
         self._oldest_parent = next(parent for parent in self.root.parents if parent.exists())
         self.root.parent.mkdir(parents=True, exist_ok=True)
         self.root.mkdir(mode=0o700, exist_ok=True)
+        for folder in (self.root, *self.root.parents):
+            # In a folder like /tmp, anyone could have created it first.
+            if folder.parent.stat().st_mode & stat.S_ISVTX and folder.lstat().st_uid not in (0, os.getuid()):
+                logger.warning("%s belongs to another user, who can read and answer all of its questions.", folder)
         # A folder that others can write to is shared on purpose. In any other, only the owner can read the files.
         self._mode = 0o777 if self.root.stat().st_mode & 0o022 else 0o700
 
