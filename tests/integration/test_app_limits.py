@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 import resource
@@ -136,6 +137,36 @@ def test_answer_does_not_load_the_earlier_ones_that_wait_for_validation(site: Si
     before = bytes_read_by(site)
     assert site.send_json(link, ["short"]).status_code == 202
     assert bytes_read_by(site) - before < 3 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the statistics of another process")
+def test_another_app_does_not_read_all_earlier_decisions(site: Site, tmp_path: Path) -> None:
+    link = site.review(range(1_000), Annotated[str, Field(max_length=MB)])
+    decisions = [{"items": [*range(1_000)], "value": "x" * 1_100}]
+    body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+    address = f"/review/{link.request_id}/progress?token={link.token}"
+    with running_site(site.store, tmp_path) as other:
+        assert other.client.get(address).json()["seen"] == 0
+        for _ in range(10):
+            assert site.client.post("/review/progress", json=body).status_code == 200
+        before = bytes_read_by(other)
+        assert other.client.get(address).json()["seen"] == 10
+        assert bytes_read_by(other) - before < 6 * MB
+
+
+def test_small_tables_do_not_wait_for_each_other(broken: FaultySite) -> None:
+    site = broken.site
+    slow, link = (site.ask(pd.DataFrame, initial=pd.DataFrame({"a": [number]})) for number in (1, 2))
+    digest = hashlib.sha256(site.client.get(f"/table/{slow.request_id}?token={slow.token}").content).hexdigest()
+    broken.proxy.fail(matching("GET", digest), Fault.delay(60), ALWAYS)
+    seen = len(broken.proxy.requests)
+    with ThreadPoolExecutor(1) as thread:
+        waiting = thread.submit(site.send_json, slow, {})
+        while not any(digest in path for _, path in broken.proxy.requests[seen:]):
+            site.client.get("/health")
+        assert site.send_json(link, {}).status_code == 200
+        assert not waiting.done()
+        broken.proxy.clear()
 
 
 def bytes_read_by(site: Site) -> int:

@@ -330,7 +330,7 @@ class PendingAnswers:
     async def answer(self, check: Check) -> Response:
         """Reads an answer with its value."""
         path = self._answer_path(check.response)
-        answer = await self._store.read(path, Response)
+        answer = await self._store.read_expected(path, Response)
         if answer is None:
             raise DamagedRecord(f"{self._store.backend.display_path(path)} is missing. Restore it, or ask again.")
         return answer

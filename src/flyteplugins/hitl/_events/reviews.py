@@ -7,6 +7,7 @@ from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from pydantic import JsonValue
@@ -268,7 +269,7 @@ class ItemStore:
 
     async def _read(self, chunk: Chunk) -> Items:
         path = _items_path(chunk.digest)
-        found = await self._store.read(path, Items)
+        found = await self._store.read_expected(path, Items)
         if found is None or (found.digest(), len(found.items)) != (chunk.digest, chunk.count):
             problem = "is missing" if found is None else "contains different items than the question"
             raise DamagedRecord(f"{path} {problem}, so the review can't be shown. Ask again to continue.")
@@ -283,6 +284,9 @@ def _items_path(digest: str) -> str:
 
 SNAPSHOT_EVERY = 64
 """The number of entries between snapshots. There may be more if a writer was killed."""
+
+_SNAPSHOT_BYTES = 1024 * 1024
+"""Entries of this size in total get a snapshot earlier, so that a new app never has to read much."""
 
 MAX_NONCES = 1_000
 """A batch that is sent again after this many others counts as a new one."""
@@ -299,12 +303,14 @@ class ReviewState:
         number: The number of entries.
         nonces: The nonces of the last entries.
         snapshot: The number of entries in the last known snapshot.
+        recent_bytes: The size of the decisions in the entries after it.
     """
 
     number: int = 0
     decided: Mapping[int, JsonValue] = field(default_factory=dict)
     nonces: tuple[str, ...] = ()
     snapshot: int = 0
+    recent_bytes: int = 0
 
     def after(self, *batches: Batch) -> ReviewState:
         decided = dict(self.decided)
@@ -313,7 +319,8 @@ class ReviewState:
                 decided.pop(number, None)
             decided.update(batch.decided)
         nonces = (*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:]
-        return replace(self, number=self.number + len(batches), decided=decided, nonces=nonces)
+        size = self.recent_bytes + sum(len(to_json(batch.decided)) for batch in batches)
+        return replace(self, number=self.number + len(batches), decided=decided, nonces=nonces, recent_bytes=size)
 
 
 class Progress:
@@ -330,7 +337,7 @@ class Progress:
 
     async def review_state(self, request_id: str) -> ReviewState:
         state = self._cache.get(request_id) or await self._last_snapshot(request_id)
-        at_once = 1
+        at_once, has_skipped = 1, False
         while True:
             numbers = range(state.number, state.number + at_once)
             read = await asyncio.gather(
@@ -342,6 +349,8 @@ class Progress:
             if None in read:
                 self._cache_state(request_id, state)
                 return state
+            if state.recent_bytes > _SNAPSHOT_BYTES and not has_skipped:  # Another app may have added many more.
+                state, has_skipped = max(await self._last_snapshot(request_id), state, key=attrgetter("number")), True
             at_once = _CALLS_AT_ONCE
 
     async def add(self, request_id: str, batch: Batch) -> ReviewState:
@@ -351,12 +360,12 @@ class Progress:
             # If another writer was faster, this returns its batch, and ours takes the next number.
             added, _ = await self._store.create(_batch_path(request_id, state.number), batch)
             state = state.after(added)
-        if state.number - state.snapshot >= SNAPSHOT_EVERY:
-            snapshot = Snapshot(
+        if state.number - state.snapshot >= SNAPSHOT_EVERY or state.recent_bytes > _SNAPSHOT_BYTES:
+            snapshot = Snapshot.model_construct(
                 nonce=new_nonce(), number=state.number, decided=dict(state.decided), nonces=state.nonces
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
-            state = replace(state, snapshot=state.number)
+            state = replace(state, snapshot=state.number, recent_bytes=0)
         self._cache_state(request_id, state)
         return state
 

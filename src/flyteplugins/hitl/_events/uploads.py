@@ -8,7 +8,7 @@ import re
 import secrets
 import unicodedata
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from itertools import islice
 from tempfile import SpooledTemporaryFile
 from typing import Any
@@ -20,7 +20,7 @@ from .._core.types import Change, Upload
 from .._forms.files import UPLOAD_ID, FileField, format_media_types, format_size
 from .._forms.form import Form
 from .._forms.frames import FrameTable, read_changes
-from .._forms.validation import MAX_PROBLEMS, ROOT, InvalidValue
+from .._forms.validation import MAX_PROBLEMS, ROOT, InvalidValue, count_parts
 from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
 from .._storage.records import Question, StoredFile, UploadRecord
 from .._storage.store import Clock, Store, new_nonce
@@ -304,7 +304,14 @@ _MAX_BYTES_TO_LIST_CHANGES = 4 * 1024 * 1024
 """For a larger table, the page of the outcome only counts the changes. Reading it takes ten times as much memory."""
 
 _table_slots = Slots(1)
-"""Limits the tables in memory. A large one takes about 80 MB."""
+"""Limits the large tables in memory. Each takes up to 80 MB."""
+
+_SMALL_TABLE_BYTES = 1024 * 1024
+_MAX_LISTED_VALUES = 20_000
+
+
+def _room_for(stored: StoredFile) -> AbstractAsyncContextManager[None]:
+    return nullcontext() if stored.size <= _SMALL_TABLE_BYTES else _table_slots.acquire()
 
 
 async def store_table(table: FrameTable, blobs: Blobs) -> StoredFile:
@@ -313,10 +320,10 @@ async def store_table(table: FrameTable, blobs: Blobs) -> StoredFile:
 
 
 async def changes_to_table(store: Store, stored: StoredFile, value: JsonValue) -> tuple[Change, ...]:
-    """Lists the changes of an answer for people to read, or nothing if the table is large."""
-    if stored.size > _MAX_BYTES_TO_LIST_CHANGES:
+    """Lists the changes of an answer for people to read, or nothing if the table or the answer is large."""
+    if stored.size > _MAX_BYTES_TO_LIST_CHANGES or await in_thread(count_parts, value) > _MAX_LISTED_VALUES:
         return ()
-    async with _table_slots.acquire():
+    async with _room_for(stored):
         table = await _read_table(store, stored)
         return await in_thread(_list_changes, table, value)
 
@@ -353,7 +360,7 @@ async def validate_changes(store: Store, stored: StoredFile, value: JsonValue) -
         except InvalidValue as error:
             return invalid_answer(error.problems)  # If it were raised here, its traceback would keep the table.
 
-    async with _table_slots.acquire():
+    async with _room_for(stored):
         checked = await in_thread(check, await _read_table(store, stored))
     if isinstance(checked, InvalidAnswer):
         raise InvalidAnswer(*checked.errors)

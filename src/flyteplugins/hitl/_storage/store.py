@@ -127,6 +127,14 @@ class Store:
             )
         return record
 
+    async def read_expected(self, path: str, kind: type[RecordT]) -> RecordT | None:
+        """Reads a record that should exist. While a store is down, its gateway may reply 404 to everything."""
+        if (record := await self.read(path, kind)) is not None:
+            return record
+        if self.backend.folder is None and not await self.exists(_CHECK_PATH):
+            raise StoreUnavailable(f"The store {self.url} suddenly seems empty. Check that its server is running.")
+        return await self.read(path, kind)
+
     async def exists(self, path: str) -> bool:
         return await self.backend.head(path) is not None
 
