@@ -20,7 +20,7 @@ from flyteplugins.hitl._storage.records import Attachment, Question
 def draft(thing: Any) -> Draft:
     """Converts an object to an attachment, and reads its files."""
     with tempfile.TemporaryDirectory() as folder:
-        workspace = Workspace(new_folder=lambda: Path(folder), stem="shown-1")
+        workspace = Workspace(get_folder=lambda: Path(folder), stem="shown-1")
         converted = to_draft(to_show_object(thing, workspace), workspace)
         for file in converted.files:
             if isinstance(file.content, Path):

@@ -8,6 +8,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -54,12 +55,13 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
 
 
 async def _store_attachment(thing: object, number: int, blobs: Blobs) -> Attachment:
-    def new_folder() -> Path:
+    @cache
+    def get_folder() -> Path:
         # After a cancellation, the thread may still write here.
         return Path(folders.enter_context(tempfile.TemporaryDirectory(prefix="hitl-show-", ignore_cleanup_errors=True)))
 
     with ExitStack() as folders:
-        workspace = Workspace(new_folder=new_folder, stem=f"shown-{number + 1}")
+        workspace = Workspace(get_folder=get_folder, stem=f"shown-{number + 1}")
         shown = await in_thread(to_show_object, thing, workspace)
         _check_labels(shown)
         draft = await in_thread(to_draft, shown, workspace)

@@ -107,11 +107,11 @@ class Workspace:
     """Where one object is converted.
 
     Attributes:
-        new_folder: Creates a temporary folder for large files.
+        get_folder: Returns a temporary folder for large files. The first call creates it.
         stem: The file name without its suffix, for objects without a name.
     """
 
-    new_folder: Callable[[], Path]
+    get_folder: Callable[[], Path]
     stem: str
 
     def name_file(self, source: Source, name: str, suffix: str = "") -> Source:
@@ -206,7 +206,7 @@ def _open_path(path: Path, file_name: str = "") -> Source:
 
 def _download(value: Any, workspace: Workspace) -> Path:
     """Downloads a file once, although it is opened to detect its type and again to convert it."""
-    copy = workspace.new_folder() / f"copy-{id(value)}"
+    copy = workspace.get_folder() / f"copy-{id(value)}"
     if copy.exists():
         return copy
     try:

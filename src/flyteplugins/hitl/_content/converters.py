@@ -359,7 +359,7 @@ def table(shown: Table, workspace: Workspace) -> Draft:
 
 
 def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
-    file = workspace.new_folder() / "table.csv"
+    file = workspace.get_folder() / "table.csv"
     if is_a(frame, "pandas", "Series"):
         frame = frame.to_frame()
     if is_a(frame, "pandas", "DataFrame"):
