@@ -15,6 +15,8 @@ from flyteplugins.hitl._events.waiter import Waiter
 from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
 from flyteplugins.hitl.cli import doctor
 from flyteplugins.hitl.errors import RequestClosed, StoreUnavailable
+from tests.support.proxies import Fault, fault_proxy, matching
+from tests.support.stores import RunningStore, use_env
 from tests.unit.questions import answer_request, create_request, question
 
 pytestmark = pytest.mark.asyncio
@@ -116,3 +118,10 @@ async def test_correcting_a_clock_does_not_delay_a_deadline(local_store: str) ->
     clock.set(minutes=0)
 
     assert (await asyncio.wait_for(waiting, 30)).status == "timed_out"
+
+
+async def test_a_wrong_clock_is_not_trusted_while_the_store_denies_access(s3_server: RunningStore) -> None:
+    with fault_proxy(s3_server.port) as proxy, use_env(proxy.environment(s3_server)):
+        proxy.fail(matching("PUT", "checks/clock"), Fault.status(403), 100)
+        with pytest.raises(StoreUnavailable):
+            await create_request(machine(s3_server.fresh(), minutes=-5), question(int), timeout_seconds=120)

@@ -245,6 +245,7 @@ class StoreClock:
         self._next_sync = -math.inf
         self._lead = self._lead_now()
         self._is_known = False
+        self._failing_since = math.inf
 
     def now(self) -> datetime:
         return self._machine.now() + self._difference
@@ -271,8 +272,12 @@ class StoreClock:
         try:
             self._difference = await asyncio.wait_for(self._measure(), None if must_measure else _MEASURE_SECONDS)
             self._next_sync, self._is_known = time.monotonic() + _SYNC_SECONDS, True
+            self._failing_since = math.inf
         except (StoreUnavailable, asyncio.TimeoutError) as error:
-            if must_measure and isinstance(error, StoreUnavailable) and error.retry_for_seconds == math.inf:
+            self._failing_since = min(self._failing_since, time.monotonic())
+            # If the store never allows this write, use the machine's clock before the caller stops retrying.
+            patience = error.retry_for_seconds / 2 if isinstance(error, StoreUnavailable) else 0
+            if must_measure and time.monotonic() - self._failing_since < patience:
                 raise
             logger.debug("Could not read the store's clock: %s", error)
 
