@@ -271,8 +271,8 @@ class EmbeddedServer(_Server):
         thread = threading.get_ident()
 
         def is_relevant(record: logging.LogRecord) -> bool:
-            # The script's log doesn't need to say that this server starts and stops.
-            return record.thread != thread or record.levelno > logging.INFO
+            # The script's log doesn't need to say that this server starts and stops, or that it got a bad request.
+            return record.thread != thread or record.levelno > logging.WARNING
 
         log = logging.getLogger("uvicorn.error")
         log.addFilter(is_relevant)
