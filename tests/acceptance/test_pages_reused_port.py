@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 
 
 @contextmanager
-def stranger(port: int) -> Iterator[list[str]]:
+def stranger(port: int, reply: bytes) -> Iterator[list[str]]:
     """Runs a server on the app's port that records all requests, and replies to each with success."""
     calls: list[str] = []
 
@@ -30,7 +30,7 @@ def stranger(port: int) -> Iterator[list[str]]:
             self.send_response(200)
             self.send_header("content-type", "application/json")
             self.end_headers()
-            self.wfile.write(b'{"proof": "", "status": "pending", "check": ""}')
+            self.wfile.write(reply)
 
         do_POST = do_GET
 
@@ -81,8 +81,11 @@ def test_another_program_on_the_same_port_gets_no_token(
     answer = opened(app, page)
     keys = [value for _, value in parse_qsl(urlsplit(page.url).query)]
     assert keys
+    with page.expect_response("**/state?*") as checked:
+        page.evaluate("connection.check()")
+    replayed = checked.value.body()
     app.stop()
-    with stranger(app.port) as calls:
+    with stranger(app.port, replayed) as calls:
         expect(page.locator("#live")).to_contain_text("can’t be reached", timeout=10_000)
         answer()
         expect(page.locator("#live")).to_contain_text("can’t be reached")

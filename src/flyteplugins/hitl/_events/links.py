@@ -200,8 +200,8 @@ def is_derived_key(key: str, token: str, purpose: str) -> bool:
     return hmac.compare_digest(derive_key(token, purpose).encode(), _to_bytes(key))
 
 
-def proof_on_port(token: str, port: int | None) -> str:
-    """Proves that an app knows a token.
+def proof_key(token: str, port: int | None) -> str:
+    """An app proves that it knows a token by signing a random challenge with this key.
 
     It depends on the port, so that another program can't get a valid proof from an app on another port.
     """

@@ -6,6 +6,7 @@ import asyncio
 import json
 import logging
 import math
+import secrets
 import ssl
 from dataclasses import dataclass, replace
 from enum import Enum
@@ -16,7 +17,7 @@ import httpx
 
 from .._core.concurrency import in_thread
 from .._core.settings import Settings, variable_of
-from .._events.links import ALL_RUNS, STATE, Links, derive_key, proof_on_port
+from .._events.links import ALL_RUNS, STATE, Links, derive_key, proof_key
 from .._storage.objects import without_secrets
 from .._text import clean_line
 from ..errors import AppUnavailable
@@ -103,13 +104,13 @@ async def is_script_app(port: int, links: Links) -> bool:
     After the script has ended, another user's program could listen there and claim the public ID of the store. So the
     app has to prove that it knows a key.
     """
-    key = links.inbox_key(ALL_RUNS)
-    query = urlencode({"scope": ALL_RUNS, "key": derive_key(key, STATE)})
+    key, challenge = links.inbox_key(ALL_RUNS), secrets.token_hex(16)
+    query = urlencode({"scope": ALL_RUNS, "key": derive_key(key, STATE), "challenge": challenge})
     try:
         reply = await _fetch(f"http://127.0.0.1:{port}/inbox/state?{query}", _PROBE_SECONDS)
     except (OSError, ValueError, httpx.HTTPError):
         return False
-    return _json(reply).get("proof") == proof_on_port(key, port)
+    return _json(reply).get("proof") == derive_key(proof_key(key, port), challenge)
 
 
 async def _fetch(url: str, seconds: float) -> httpx.Response:

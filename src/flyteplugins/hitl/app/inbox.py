@@ -27,7 +27,7 @@ from .._text import truncate
 from ..errors import AccessDenied, DamagedRecord, RequestNotFound
 from .bodies import Access
 from .rendering import base_of, markup, render
-from .state import admit, proof_of_app, responder_of, state_of, take_turn, turn
+from .state import admit, proof_key_of_app, proof_of_app, responder_of, state_of, take_turn, turn
 
 router = APIRouter(default_response_class=HTMLResponse)
 
@@ -229,7 +229,7 @@ async def home(
         opens_next=wait,
         version=version,
         state_query=urlencode({"scope": current.only.scope, "key": derive_key(key, STATE), "answered": answered}),
-        proof=proof_of_app(key, http_request),
+        proof_key=proof_key_of_app(key, http_request),
     )
     return _with_cookie(http_request, reply)
 

@@ -28,7 +28,7 @@ from .._forms.files import format_size
 from .._forms.form import Form
 from .._forms.validation import label_from_name
 from .._text import truncate
-from .state import proof_of_app
+from .state import proof_key_of_app
 
 
 async def render(
@@ -54,7 +54,7 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
     return _environment.get_template(template).render(
         base=base_of(connection) if base is None else base,
         static_version=STATIC_VERSION,
-        proof_of_app=lambda token: proof_of_app(token, connection),
+        proof_key_of_app=lambda token: proof_key_of_app(token, connection),
         **variables,
     )
 

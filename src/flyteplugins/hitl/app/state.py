@@ -16,7 +16,7 @@ from starlette.requests import ClientDisconnect, HTTPConnection
 
 from .._core.concurrency import Slots
 from .._core.settings import Settings
-from .._events.links import Credentials, is_derived_key, proof_on_port
+from .._events.links import Credentials, derive_key, is_derived_key, proof_key
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
 from .._storage.records import REQUEST_ID, Request
@@ -211,10 +211,14 @@ FILES = "files"
 """The purpose of a key that only loads attachments."""
 
 
-def proof_of_app(token: str, connection: HTTPConnection) -> str:
-    """Proves to a page that it's talking to an app for this store."""
+def proof_key_of_app(token: str, connection: HTTPConnection) -> str:
     _, port = connection.scope.get("server") or (None, None)
-    return proof_on_port(token, port)
+    return proof_key(token, port)
+
+
+def proof_of_app(token: str, connection: HTTPConnection) -> str:
+    """Proves to a page that it's talking to an app for this store. The page's challenge prevents replays."""
+    return derive_key(proof_key_of_app(token, connection), connection.query_params.get("challenge", ""))
 
 
 async def token_of_key(connection: HTTPConnection, request_id: str, key: str, purpose: str) -> str:

@@ -84,15 +84,27 @@ function makeButton(words, action, className = "notice-button") {
   return button;
 }
 
+function toHex(bytes) {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+async function isProof(proof, key, challenge) {
+  // Browsers can't sign on pages that come from another machine without TLS. The network sees their tokens anyway.
+  if (!crypto.subtle) return Boolean(proof);
+  const text = new TextEncoder();
+  const hmac = await crypto.subtle.importKey("raw", text.encode(key), { name: "HMAC", hash: "SHA-256" }, false, ["sign"]);
+  return proof === toHex(new Uint8Array(await crypto.subtle.sign("HMAC", hmac, text.encode(challenge)), 0, 16));
+}
+
 // The connection to the app that sent this page. After that app has stopped, another program may listen on the same
 // port, and it must not get the token. So background checks use a key instead, and the page only sends the token after
 // the app has proved that it's still the same. If that fails for an app on this machine, checks stop until the reader
 // returns to the page. Apps elsewhere come back, so checks continue.
 class Connection extends EventTarget {
-  constructor({ state, proof }) {
+  constructor({ state, proofKey }) {
     super();
     this.address = new URL(state, location.href);
-    this.proof = proof;
+    this.proofKey = proofKey;
     this.isLost = false;
     this.provedAt = Date.now();
     for (const event of ["focus", "online"]) addEventListener(event, () => { if (this.isLost) this.recheck(); });
@@ -103,9 +115,10 @@ class Connection extends EventTarget {
   async check() {
     let state;
     try {
-      const reply = await fetch(this.address, { cache: "no-store", signal: AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS) });
+      const challenge = toHex(crypto.getRandomValues(new Uint8Array(16)));
+      const reply = await fetch(`${this.address}&challenge=${challenge}`, { cache: "no-store", signal: AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS) });
       state = await reply.json();
-      if (state.proof !== this.proof) throw new Error("Another program is using this address.");
+      if (!(await isProof(state.proof, this.proofKey, challenge))) throw new Error("Another program is using this address.");
     } catch (error) {
       this.lose();
       throw error;
