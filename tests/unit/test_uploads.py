@@ -9,7 +9,7 @@ import pytest
 from flyte.io import File
 
 from flyteplugins.hitl._core.types import Upload
-from flyteplugins.hitl._events.uploads import MAX_NAME_CHARACTERS, UNKNOWN_TYPE, detect_type, file_field, safe_name
+from flyteplugins.hitl._events.uploads import MAX_NAME_BYTES, UNKNOWN_TYPE, detect_type, file_field, safe_name
 from flyteplugins.hitl._forms.field_type import FormEntries
 from flyteplugins.hitl._forms.files import FileField, format_size
 from flyteplugins.hitl._forms.form import Form
@@ -59,8 +59,8 @@ def test_unsafe_parts_of_a_name_are_removed(name: str, kept: str) -> None:
 
 def test_long_names_keep_their_extension() -> None:
     kept = safe_name("x" * 5000 + ".pdf")
-    assert (len(kept), kept[-5:]) == (MAX_NAME_CHARACTERS, "x.pdf")
-    assert len(safe_name("y" * 5000)) == MAX_NAME_CHARACTERS
+    assert (len(kept), kept[-5:]) == (MAX_NAME_BYTES, "x.pdf")
+    assert len(safe_name("y" * 5000)) == MAX_NAME_BYTES
 
 
 @pytest.mark.parametrize(
@@ -168,3 +168,7 @@ def test_optional_list_of_files_can_be_added_and_removed() -> None:
 
     assert form.parse_form(added) == []
     assert form.parse_form(form.apply_action(form.fill([]), "remove:value:0")) is None
+
+
+def test_long_names_fit_in_a_file_system() -> None:
+    assert safe_name("文" * 200 + ".pdf") == "文" * 65 + ".pdf"

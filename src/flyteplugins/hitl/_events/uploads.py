@@ -32,7 +32,7 @@ from .links import base32
 MAX_FILES = 1_000
 """The most files per answer. Each one costs a read."""
 
-MAX_NAME_CHARACTERS = 200
+MAX_NAME_BYTES = 200
 """File systems allow 255 bytes."""
 
 UNKNOWN_TYPE = "application/octet-stream"
@@ -159,9 +159,8 @@ def safe_name(name: str) -> str:
     shown = "".join(character for character in last if unicodedata.category(character)[0] != "C")
     kept = " ".join(shown.split()).strip(". ")
     stem, dot, ending = kept.rpartition(".")
-    if len(kept) > MAX_NAME_CHARACTERS and dot and len(ending) <= 10:
-        kept = stem[: MAX_NAME_CHARACTERS - len(ending) - 1] + dot + ending
-    return kept[:MAX_NAME_CHARACTERS] or "file"
+    stem, ending = (stem, dot + ending) if dot and len(ending) <= 10 else (kept, "")
+    return stem.encode()[: MAX_NAME_BYTES - len(ending.encode())].decode(errors="ignore") + ending or "file"
 
 
 _HEAD_BYTES = 16
