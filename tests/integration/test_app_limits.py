@@ -223,6 +223,15 @@ def test_head_does_not_read_an_uploaded_file(site: Site) -> None:
     assert (reply.status_code, reply.headers["content-length"]) == (200, "3")
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_one_long_decision_for_many_items_is_not_copied(site: Site) -> None:
+    link, before = site.review(range(300), Annotated[str, Field(max_length=MB)]), reset_peak_memory(site)
+    decisions = [{"items": [*range(300)], "value": "x" * MB}]
+    body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+    assert site.client.post("/review/progress", json=body).status_code == 422
+    assert memory_of(site) - before < 100 * MB
+
+
 def test_decisions_share_the_time_for_patterns(site: Site) -> None:
     slow = Annotated[str, Field(pattern=re.compile("^(a+)+$|!"))]
     link = site.review(range(500), slow)
@@ -297,7 +306,7 @@ def test_one_client_cannot_take_all_connections(broken: FaultySite, call: str, h
             replies.register(client, selectors.EVENT_READ, client)
         assert replies.select(30)[0][0].data.recv(12) == b"HTTP/1.1 429"
         assert site.client.get(other.form_url).status_code == 200
-        assert site.send_json(other, "x" * 100_000).status_code == 200
+        assert site.send_json(other, "x" * 600_000).status_code == 200
         broken.proxy.clear()
 
 

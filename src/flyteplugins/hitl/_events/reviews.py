@@ -159,7 +159,7 @@ def undecided_message(left: int, count: int) -> str:
 
 
 def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
-    decided = state.after(batch).decided
+    decided = state.decided_after(batch)
     size, parts = 0, 1 + review_of(request).count - len(decided)
     for value in decided.values():
         size, parts = size + len(canonical_json([value])), parts + count_parts(value)
@@ -312,12 +312,17 @@ class ReviewState:
     snapshot: int = 0
     recent_bytes: int = 0
 
-    def after(self, *batches: Batch) -> ReviewState:
+    def decided_after(self, *batches: Batch) -> dict[int, JsonValue]:
         decided = dict(self.decided)
         for batch in batches:
             for number in batch.withdrawn:
                 decided.pop(number, None)
             decided.update(batch.decided)
+        return decided
+
+    def after(self, *batches: Batch) -> ReviewState:
+        """Adds stored batches. Others may be too large to measure."""
+        decided = self.decided_after(*batches)
         nonces = (*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:]
         size = self.recent_bytes + sum(len(to_json(batch.decided)) for batch in batches)
         return replace(self, number=self.number + len(batches), decided=decided, nonces=nonces, recent_bytes=size)
