@@ -237,8 +237,9 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 # Bodies
 
 _TINY_BYTES = 2 * 1024  # Parsing these takes about a millisecond at most.
-_SMALL_BYTES = 64 * 1024  # Larger bodies may take a second to validate.
-_SMALL_PARTS = 2_000  # Once parsed, each value takes up to 200 bytes, however short it is.
+_SMALL_BYTES = 64 * 1024  # Larger bodies wait on disk.
+_LARGE_BYTES = 512 * 1024  # Larger bodies may take seconds to validate.
+_LARGE_PARTS = 20_000  # Once parsed, each value takes up to 200 bytes, however short it is.
 
 _CREDENTIALS = re.compile(r'"(request_id|token|response_path)"\s*:\s*"([^"]*)"')
 _END_BYTES = 4096
@@ -277,7 +278,7 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
         admit(http_request, await _owner_in(http_request, dict(_CREDENTIALS.findall(ends.decode("latin-1")))))
         await take_turn(http_request, limits.answers)
         content.seek(0)
-        if size > _SMALL_BYTES or sum(map(content.read().count, b"[{,&")) > _SMALL_PARTS:
+        if size > _LARGE_BYTES or sum(map(content.read().count, b"[{,&")) > _LARGE_PARTS:
             await take_turn(http_request, limits.large_bodies)
         content.seek(0)
         body = await parse(content)

@@ -57,7 +57,7 @@ class Limits:
         self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
         self.reads = Slots(4)  # Each has a stored answer in memory.
         self.answers = Slots(4)
-        self.large_bodies = Slots(1)  # Each takes up to a second and 100 MB.
+        self.large_bodies = Slots(1)  # Each takes up to ten seconds and 100 MB.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
         self.listings = Slots(2)  # Each may have a stored answer in memory, too.
         self.downloads = Slots(16)  # Until the store has sent the first bytes.
