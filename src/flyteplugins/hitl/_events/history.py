@@ -79,6 +79,10 @@ class OriginRequests:
         for request in self._earlier.values():
             self._places[place_of(request)].append(request)
 
+    def was_asked(self, request_id: str) -> bool:
+        """Whether an earlier attempt asked a request."""
+        return request_id in self._earlier
+
     def add(self, request: Request) -> tuple[Request | None, Sequence[Request]]:
         """Registers a request that this attempt is about to ask.
 

@@ -138,7 +138,7 @@ class Service:
                 generation=generation,
             )
             request_id = links.request_id(origin_id, identity)
-            now = await self.now(is_required=timeout_seconds is not None)
+            now = await self.now(is_required=timeout_seconds is not None and not known.was_asked(request_id))
             request = Request(
                 nonce=new_nonce(),
                 request_id=request_id,

@@ -272,7 +272,7 @@ class StoreClock:
         try:
             self._difference = await asyncio.wait_for(self._measure(), None if must_measure else _MEASURE_SECONDS)
             self._next_sync, self._is_known = time.monotonic() + _SYNC_SECONDS, True
-            self._failing_since = math.inf
+            self._lead, self._failing_since = self._lead_now(), math.inf
         except (StoreUnavailable, asyncio.TimeoutError) as error:
             self._failing_since = min(self._failing_since, time.monotonic())
             # If the store never allows this write, use the machine's clock before the caller stops retrying.
@@ -287,10 +287,12 @@ class StoreClock:
 
     async def _measure(self) -> timedelta:
         """The smallest difference that explains the store's timestamp of an object written just now."""
-        started = self._machine.now()
+        lead, started = self._lead_now(), self._machine.now()
         await self._store.write_bytes(CLOCK_PATH)
         ended = self._machine.now()
         meta = await self._store.backend.head(CLOCK_PATH)
+        if abs(self._lead_now() - lead) > _STEP_SECONDS:  # The clock was set in the meantime.
+            return await self._measure()
         if meta is None:
             return self._difference  # Someone has just deleted it.
         written = meta["last_modified"]
