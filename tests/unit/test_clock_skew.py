@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import itertools
 import os
 import re
+from contextlib import suppress
 from datetime import datetime, timedelta
 
 import pytest
 
+from flyteplugins.hitl import Channel
+from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import Waiter
+from flyteplugins.hitl._storage.records import Batch, Chunk, Review
 from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
 from flyteplugins.hitl.cli import doctor
 from flyteplugins.hitl.errors import RequestClosed, StoreUnavailable
@@ -125,3 +130,32 @@ async def test_a_wrong_clock_is_not_trusted_while_the_store_denies_access(s3_ser
         proxy.fail(matching("PUT", "checks/clock"), Fault.status(403), 100)
         with pytest.raises(StoreUnavailable):
             await create_request(machine(s3_server.fresh(), minutes=-5), question(int), timeout_seconds=120)
+
+
+@pytest.mark.parametrize("is_review", [False, True], ids=["an answer to validate", "saved decisions"])
+async def test_nothing_is_lost_if_the_store_replies_404_at_the_deadline(
+    s3_server: RunningStore, is_review: bool
+) -> None:
+    with fault_proxy(s3_server.port) as proxy, use_env(proxy.environment(s3_server)):
+        store = Store.at(s3_server.fresh())
+        service, later = Service(store), Service(store, clock=WrongClock(minutes=5))
+        review = Review(chunks=(Chunk(digest="0" * 64, count=1),), decision_type="int", allow_partial=True)
+        asked = question(int).model_copy(update={"review": review} if is_review else {"is_validated": True})
+        request = await create_request(service, asked, timeout_seconds=120)
+        if is_review:
+            await service.progress.add(request.request_id, Batch(nonce="1", decided={0: 7}, made_at=request.created_at))
+            proxy.fail(matching("GET", "00000000.json"), Fault.status(404))
+        else:
+            answer = Submission(value=7, channel=Channel.JSON).response(request, request.created_at)
+            await service.pending_answers(request).add(answer, is_in_time=True)
+            reads = itertools.count()  # The first one finds the length of the log.
+            proxy.fail(
+                lambda _, path, __: "pending-answers" in path and ".0.json" in path and next(reads) == 1,
+                Fault.status(404),
+            )
+
+        with suppress(StoreUnavailable):
+            await later.settle(request)
+
+        outcome = await later.settle(request)
+        assert (outcome is not None and outcome.value == [7]) if is_review else outcome is None

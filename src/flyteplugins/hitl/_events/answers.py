@@ -386,7 +386,9 @@ class PendingAnswers:
             if number > 0:
                 last = await self.check(number - 1)
                 if last is None:
-                    break
+                    # It's either the closing entry, or the store replied 404 by mistake.
+                    entry = await self._store.read_expected(self.path_of(number - 1), PendingAnswer)
+                    return entry is None or entry.response is None
                 if last.is_open:
                     return False
             await self._answers.write(number, closing)

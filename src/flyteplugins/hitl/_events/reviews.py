@@ -20,7 +20,7 @@ from .._forms.form import Form
 from .._forms.validation import MAX_CHANGE_PARTS, MAX_PROBLEMS, count_parts, validation_budget
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
-from ..errors import DamagedRecord, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved
+from ..errors import DamagedRecord, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved, StoreUnavailable
 from .answers import Check, Submission, nonce_for
 from .links import Credentials
 
@@ -357,6 +357,14 @@ class Progress:
             if state.recent_bytes > _SNAPSHOT_BYTES and not has_skipped:  # Another app may have added many more.
                 state, has_skipped = max(await self._last_snapshot(request_id), state, key=attrgetter("number")), True
             at_once = _CALLS_AT_ONCE
+
+    async def final_state(self, request_id: str) -> ReviewState:
+        """Like `review_state`, but never takes a 404 during an outage for the end of the log. A listing fails then."""
+        paths = {path async for path in self._store.paths(f"progress/{request_id}")}
+        state = await self.review_state(request_id)
+        if _batch_path(request_id, state.number) in paths:
+            raise StoreUnavailable(f"The store {self._store.url} didn't return all decisions. Try again in a moment.")
+        return state
 
     async def add(self, request_id: str, batch: Batch) -> ReviewState:
         """Adds a batch unless it was added before, and returns the result."""

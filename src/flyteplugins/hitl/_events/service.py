@@ -376,7 +376,7 @@ class Service:
         review = request.question.review
         if review is None or not review.allow_partial:
             return None
-        decided = (await self.progress.review_state(request.request_id)).decided
+        decided = (await self.progress.final_state(request.request_id)).decided
         return [decided.get(number) for number in range(review.count)] if decided else None
 
     async def cancel(
