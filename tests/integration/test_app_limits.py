@@ -232,6 +232,14 @@ def test_one_long_decision_for_many_items_is_not_copied(site: Site) -> None:
     assert memory_of(site) - before < 100 * MB
 
 
+def test_large_form_for_a_large_review_does_not_wait_for_itself(site: Site) -> None:
+    link = site.review(range(3_000), str)
+    access = {"request_id": link.request_id, "token": link.token}
+    decisions = [{"items": [*range(3_000)], "value": "x" * 100}]
+    assert site.client.post("/review/progress", json={**access, "decisions": decisions}).status_code == 200
+    assert site.client.post("/review/submit", data={**access, "seen": "1", "value": "x" * 600_000}).status_code == 303
+
+
 def test_decisions_share_the_time_for_patterns(site: Site) -> None:
     slow = Annotated[str, Field(pattern=re.compile("^(a+)+$|!"))]
     link = site.review(range(500), slow)

@@ -358,6 +358,10 @@ class Progress:
                 state, has_skipped = max(await self._last_snapshot(request_id), state, key=attrgetter("number")), True
             at_once = _CALLS_AT_ONCE
 
+    async def size(self, request_id: str) -> int:
+        """The size of the decisions as JSON, in bytes."""
+        return len(to_json((await self.review_state(request_id)).decided))
+
     async def final_state(self, request_id: str) -> ReviewState:
         """Like `review_state`, but never takes a 404 during an outage for the end of the log. A listing fails then."""
         paths = {path async for path in self._store.paths(f"progress/{request_id}")}

@@ -150,8 +150,11 @@ async def turn(connection: HTTPConnection, slots: Slots, queue: int = 0) -> Asyn
 
 
 async def take_turn(connection: HTTPConnection, slots: Slots) -> None:
-    """Waits for a turn, and keeps it until the request has a reply."""
-    await connection.scope[EXIT_STACK].enter_async_context(turn(connection, slots))
+    """Waits for a turn unless the request has it already, and keeps it until the request has a reply."""
+    taken = getattr(connection.state, "turns", ())
+    if slots not in taken:
+        await connection.scope[EXIT_STACK].enter_async_context(turn(connection, slots))
+        connection.state.turns = (*taken, slots)
 
 
 async def owner_of(connection: HTTPConnection, request_id: str, credentials: Credentials) -> str:
