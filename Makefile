@@ -2,7 +2,9 @@
 # it is missing) are installed system-wide, which needs root.
 
 SHELL := /bin/bash
-PYTHON ?= python3
+# The Python of a Linux distribution is built with optimizations. The tests take a fifth longer with one from pyenv.
+IS_SUPPORTED := import ensurepip, sys; sys.exit(not (3, 10) <= sys.version_info < (3, 14))
+PYTHON ?= $(shell /usr/bin/python3 -c '$(IS_SUPPORTED)' 2>/dev/null && echo /usr/bin/python3 || echo python3)
 BIN := .venv/bin
 STAMPS := .cache/stamps
 
