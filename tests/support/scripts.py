@@ -122,11 +122,17 @@ class RunningScript(RunningProcess):
 
     @property
     def output(self) -> str:
-        return self._output.read_text()
+        return self._read(self._output)
 
     @property
     def errors(self) -> str:
-        return self._errors.read_text()
+        return self._read(self._errors)
+
+    def _read(self, file: Path) -> str:
+        """Leaves out a line that the script is still writing. Unbuffered, `print` writes each argument separately."""
+        was_running = self.is_running
+        written = file.read_bytes()
+        return (written[: written.rfind(b"\n") + 1] if was_running else written).decode()
 
     @property
     def lines(self) -> list[str]:
