@@ -88,21 +88,34 @@ class ChoiceType(FieldType):
             for value, label in zip(values, labels, strict=True)
         ]
 
-    @property
+    @cached_property
+    def _index(self) -> Mapping[tuple[str, object], Sequence[Choice]]:
+        """The options by key, label and value. An answer may look up 500,000 values among thousands of options."""
+        index: dict[tuple[str, object], list[Choice]] = {}
+        for option in self.options:
+            for entry in (("key", option.key), ("label", option.label), ("value", _hashable(option.value))):
+                index.setdefault(entry, []).append(option)
+        return index
+
+    @cached_property
+    def positions(self) -> Mapping[str, int]:
+        """The position of each option, by key."""
+        return {option.key: position for position, option in enumerate(self.options)}
+
+    @cached_property
     def labels(self) -> Sequence[str]:
         return [option.label for option in self.options]
 
     def parse_choice(self, text: str) -> JsonValue:
         """Finds the option with this key, or else with this label."""
-        found = [option for option in self.options if option.key == text] or [
-            option for option in self.options if option.label == text
-        ]
+        found = self._index.get(("key", text)) or self._index.get(("label", text), [])
         if len(found) != 1:
             raise InvalidValue(self._not_one_of(quoted(text)))
         return found[0].value
 
     def choices(self, chosen: Sequence[str]) -> tuple[Choice, ...]:
-        return tuple(replace(option, is_chosen=option.key in chosen) for option in self.options)
+        keys = set(chosen)
+        return tuple(replace(option, is_chosen=option.key in keys) for option in self.options)
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         text = entries.one(name)
@@ -143,10 +156,15 @@ class ChoiceType(FieldType):
         return " | ".join(json.dumps(option.value, ensure_ascii=False) for option in self.options)
 
     def option_for(self, value: object) -> Choice | None:
-        return next((option for option in self.options if is_same(option.value, value)), None)
+        candidates = self._index.get(("value", _hashable(value)), ())
+        return next((option for option in candidates if is_same(option.value, value)), None)
 
     def _not_one_of(self, given: str) -> str:
-        return f"{given} is not one of the choices: {join_words([option.key for option in self.options])}."
+        return f"{given} is not one of the choices: {join_words(self.positions)}."
+
+
+def _hashable(value: object) -> object:
+    return value if isinstance(value, (str, int, float)) else None
 
 
 _YES = frozenset({"true", "yes", "1", "on", "y"})
@@ -328,7 +346,7 @@ class ChoicesType(OneFieldType):
     def parse_json(self, value: object) -> JsonValue:
         content = _read_list(value) if isinstance(value, str) else value
         if isinstance(content, list):
-            # One more is enough to find a repeated or unknown choice. Each is compared with all options.
+            # One more is enough to find a repeated or unknown choice.
             content = content[: len(self.item.options) + 1]
         return super().parse_json(content)
 
@@ -350,8 +368,8 @@ class ChoicesType(OneFieldType):
 
     def validate(self, values: list[JsonValue]) -> JsonValue:
         # In the order of the options, so that equal choices are equal values.
-        chosen = list(map(self.item.option_for, values))
-        ordered = [option.value for option in self.item.options if option in chosen]
+        chosen = {self.item.positions[option.key] for option in map(self.item.option_for, values) if option}
+        ordered = [self.item.options[position].value for position in sorted(chosen)]
         if len(ordered) != len(values):
             raise InvalidValue("A choice appears twice. Send each one once.")
         check_count(self.node, len(ordered))

@@ -41,6 +41,9 @@ MAX_TABLE_BYTES = 32 * 1024 * 1024
 
 MAX_CELL_CHARACTERS = 10_000
 
+MAX_TIMESTAMPS = 100_000
+"""Edited and added timestamps in one answer. They take much longer to validate than other cells."""
+
 _BLOCK_CELLS = 100
 
 DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
@@ -402,6 +405,10 @@ def read_changes(table: FrameTable, value: object) -> FrameChanges:
     lists = {"edited": [], "added": [], "removed": [], **value} if isinstance(value, dict) else {}
     if len(lists) != 3 or not all(isinstance(each, list) for each in lists.values()):
         raise InvalidValue("Send an object with the lists `edited`, `added` and `removed`, and nothing else.")
+    times = [position for position, column in enumerate(table.columns) if column.kind == "datetime"]
+    edited_times = sum(isinstance(edit, list) and len(edit) == 3 and edit[1] in times for edit in lists["edited"])
+    if edited_times + len(lists["added"]) * len(times) > MAX_TIMESTAMPS:
+        raise InvalidValue(f"You can edit or add up to {MAX_TIMESTAMPS:,} timestamps in one answer. Undo some changes.")
     problems = ValidationProblems()
     removed: set[int] = set()
     for number, row in enumerate(lists["removed"]):

@@ -6,13 +6,14 @@ import json
 import operator
 import subprocess
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from decimal import Decimal, InvalidOperation
 from functools import lru_cache
+from itertools import islice
 from typing import IO, Any, NoReturn, TypeAlias, TypeVar, cast
 
 from pydantic_core import CoreSchema, SchemaValidator, core_schema
@@ -190,10 +191,10 @@ def label_from_name(name: str) -> str:
     return words[:1].upper() + words[1:]
 
 
-def join_words(words: Sequence[str], limit: int = 12) -> str:
+def join_words(words: Collection[str], limit: int = 12) -> str:
     """Joins words with commas, and counts those beyond the limit."""
     more = f" and {len(words) - limit} more" if len(words) > limit else ""
-    return ", ".join(words[:limit]) + more
+    return ", ".join(islice(words, limit)) + more
 
 
 # The stored schema and its rules
