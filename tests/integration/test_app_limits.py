@@ -6,7 +6,9 @@ import hashlib
 import json
 import re
 import resource
+import select
 import selectors
+import shutil
 import socket
 import sys
 import time
@@ -26,7 +28,7 @@ from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from tests.support.pages import Page, parse_problem
 from tests.support.proxies import Fault, fault_proxy, matching
-from tests.support.sites import ALWAYS, UNKNOWN_ID, FaultySite, Question, Site, local_app, running_site
+from tests.support.sites import ALWAYS, UNKNOWN_ID, Asker, FaultySite, LocalApp, Question, Site, local_app, running_site
 from tests.support.stores import RunningStore, use_env
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
@@ -46,6 +48,7 @@ class Tree(BaseModel):
 
 FIELDS: dict[str, Any] = {f"field_{number}": (int, 0) for number in range(100)}
 Wide: Any = create_model("Wide", **FIELDS)
+Airport: Any = Literal[tuple(range(10_000))]
 Country: Any = Literal[tuple(range(250))]
 
 
@@ -424,10 +427,11 @@ def test_others_are_served_while_long_pages_are_rendered(site: Site) -> None:
     [
         (Patterned, {"code": "a" * 60 + "!"}),
         (set[int], [number * sys.hash_info.modulus for number in range(99_000)] + [0]),
+        (list[list[Airport]], [["9999"]] * 45_000 + [["none"]]),
         (timedelta, "9" * 1_000_000),
         (set[Annotated[str, Field(max_length=9)]], [str(number) for number in range(20_000)] + ["0"]),
     ],
-    ids=["a Python pattern", "numbers with one hash", "a duration", "a set"],
+    ids=["a Python pattern", "numbers with one hash", "many choices", "a duration", "a set"],
 )
 def test_value_that_is_slow_to_validate_is_rejected(site: Site, data_type: Any, value: object) -> None:
     parse_problem(site.send_json(site.ask(data_type), value), 422)
@@ -491,6 +495,76 @@ def test_upload_works_if_the_store_fails_to_send_the_key_once(s3_server: Running
         assert reply.status_code == 201
 
 
+@pytest.fixture
+def cramped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalApp]:
+    """An app whose disks seem to be almost full. Only root could mount a small one."""
+    usage = shutil.disk_usage(tmp_path)._replace(free=MB)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
+    with local_app(str(tmp_path / "store")) as app:
+        yield app
+
+
+@pytest.mark.parametrize("path", ["/upload/{id}?token={token}", "/submit?request_id={id}&token={token}", "/submit"])
+def test_one_client_cannot_fill_the_temporary_disk(cramped: LocalApp, path: str) -> None:
+    link, other = cramped.ask(File), cramped.ask(str, name="other", max_characters=4 * MB)
+    head = f"POST {path.format(id=link.request_id, token=link.token)} HTTP/1.1\r\nContent-Length: {4 * MB}\r\n"
+    head += "Content-Type: application/x-www-form-urlencoded\r\n\r\n"
+    with ExitStack() as stack, selectors.DefaultSelector() as replies:
+        for _ in range(6):
+            client = stack.enter_context(begun(cramped, head.encode() + bytes(3 * MB)))
+            replies.register(client, selectors.EVENT_READ, client)
+        assert replies.select(30)[0][0].data.recv(12) == b"HTTP/1.1 429"
+        body = {"request_id": other.request_id, "token": other.token, "value": "x" * 3 * MB}
+        assert httpx.post(f"{cramped.endpoint}/submit/json", json=body, timeout=60).status_code == 200
+
+
+def test_form_with_files_only_uses_its_share_of_the_disk(cramped: LocalApp) -> None:
+    link = cramped.ask(File)
+    access, address = {"request_id": link.request_id, "token": link.token}, f"{cramped.endpoint}/submit"
+    reply = httpx.post(address, params=access, data=access, files={"value": bytes(10 * MB)}, timeout=60)
+    assert (reply.status_code, "enough disk space" in reply.text) == (429, True)
+    assert httpx.post(address, params=access, data=access, files={"value": bytes(MB)}, timeout=60).status_code == 303
+
+
+@pytest.mark.parametrize("path", ["upload/{id}?token={token}", "submit/json", "review/progress"])
+def test_one_question_cannot_fill_a_local_store(cramped: LocalApp, path: str) -> None:
+    def ask(name: str) -> Question:
+        text = Annotated[str, Field(max_length=4 * MB)]
+        if path == "review/progress":
+            return cramped.review(["item"], text, name=name)
+        return cramped.ask(text if path == "submit/json" else File, name=name, validate=bool)
+
+    def send(link: Question) -> httpx.Response:
+        value = {"items": [0], "value": "x" * 3 * MB}
+        body = {"request_id": link.request_id, "token": link.token}
+        address = f"{cramped.endpoint}/{path.format(id=link.request_id, token=link.token)}"
+        return httpx.post(address, json=body | ({"decisions": [value]} if "review" in path else value), timeout=60)
+
+    link = ask("greedy")
+    assert "its share" in parse_problem([send(link) for _ in range(3)][-1], 429)["detail"]
+    assert send(ask("other")).is_success
+
+
+def test_table_answer_with_too_many_timestamps_is_rejected(site: Site) -> None:
+    link = site.ask(pd.DataFrame, initial=pd.DataFrame({name: [pd.Timestamp(0)] for name in "ab"}))
+    changes = {"added": [[None, None]] * 50_000, "edited": [[0, 0, None]]}
+    assert "100,000 timestamps" in parse_problem(site.send_json(link, changes), 422)["detail"]
+
+
+def test_hidden_credentials_do_not_get_a_second_turn(broken: FaultySite) -> None:
+    site, link = broken.site, broken.site.ask()
+    broken.proxy.fail(matching("GET", link.request_id[-10:]), Fault.delay(60), ALWAYS)
+    seen, padding = len(broken.proxy.requests), " " * 5_000
+    body = padding + json.dumps({"request_id": link.request_id, "token": link.token, "value": 1}) + padding
+    with begun(site, f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()) as sent:
+        while not any(link.request_id[-10:] in path for _, path in broken.proxy.requests[seen:]):
+            time.sleep(0.01)
+        # The answer waits for the store, but no longer in the queue of requests without credentials.
+        assert site.client.post("/submit/json", content=padding).status_code == 400
+        assert not select.select([sent], [], [], 0)[0]
+        broken.proxy.clear()
+
+
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})
@@ -506,8 +580,8 @@ def begun_upload(site: Site, link: Question, size: int) -> socket.socket:
     )
 
 
-def begun(site: Site, sent: bytes) -> socket.socket:
-    address = urlsplit(site.url)
+def begun(site: Asker, sent: bytes) -> socket.socket:
+    address = urlsplit(site.endpoint)
     connection = socket.create_connection((str(address.hostname), address.port or 80), timeout=30)
     connection.sendall(sent)
     return connection

@@ -302,6 +302,8 @@ class PendingAnswers:
         is_closed = bool(entries) and entries[-1].response is None
         if not earlier and (is_closed or not is_in_time):
             return None
+        if not earlier:
+            await self._store.backend.check_room(self._folder)
         answer, _ = await self._store.create(self._answer_path(response), response)
         if not is_resend(self._request.question, answer, response):
             raise reused_key_error()

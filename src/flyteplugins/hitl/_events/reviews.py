@@ -374,6 +374,7 @@ class Progress:
         """Adds a batch unless it was added before, and returns the result."""
         state = await self.review_state(request_id)
         while batch.nonce not in state.nonces:
+            await self._store.backend.check_room(f"progress/{request_id}")
             # If another writer was faster, this returns its batch, and ours takes the next number.
             added, _ = await self._store.create(_batch_path(request_id, state.number), batch)
             state = state.after(added)

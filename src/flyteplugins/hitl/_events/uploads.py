@@ -77,7 +77,7 @@ class Uploads:
                     yield chunk
 
         upload_id = base32(secrets.token_bytes(16))
-        async with aclosing(_in_parts(counted(), request_id)) as parts:
+        async with aclosing(_in_parts(counted(), request_id, self._store)) as parts:
             await self._objects.put_stream(_content_path(request_id, upload_id), parts)
         record = UploadRecord(
             nonce=new_nonce(),
@@ -223,7 +223,7 @@ async def peek(chunks: AsyncIterable[bytes]) -> tuple[bytes, AsyncIterable[bytes
     return first[:_HEAD_BYTES], whole()
 
 
-async def _in_parts(chunks: AsyncIterable[bytes], request_id: str) -> AsyncGenerator[bytes, None]:
+async def _in_parts(chunks: AsyncIterable[bytes], request_id: str, store: Store) -> AsyncGenerator[bytes, None]:
     """Regroups the bytes into parts, with only a few parts of all uploads in memory. Requests take turns.
 
     An incomplete part waits on disk, so slow clients take no memory from the others.
@@ -234,11 +234,13 @@ async def _in_parts(chunks: AsyncIterable[bytes], request_id: str) -> AsyncGener
             await in_thread(part.write, chunk[:room])
             if part.tell() == PART_BYTES:
                 async with _upload_slots.acquire(request_id):
+                    await store.backend.check_room(f"uploads/{request_id}")
                     yield await in_thread(_take_all, part)
                     yield b""  # The store asks for more only after it has the part.
                 await in_thread(part.write, chunk[room:])
-        if part.tell():
-            async with _upload_slots.acquire(request_id):
+        async with _upload_slots.acquire(request_id):
+            await store.backend.check_room(f"uploads/{request_id}")
+            if part.tell():
                 yield await in_thread(_take_all, part)
 
 

@@ -35,7 +35,7 @@ from obstore.exceptions import (
 from obstore.store import HTTPStore, LocalStore, MemoryStore, from_url
 
 from .._core.concurrency import check_obstore, in_daemon_thread, jitter, with_timeout
-from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable
+from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable, TooManyRequests
 
 if TYPE_CHECKING:
     from obstore import ObjectMeta
@@ -183,6 +183,20 @@ class Backend:
         """Makes an existing object durable. Only a local folder needs it; see `LocalFolder.confirm`."""
         if self.folder is not None:
             await self.retry(partial(in_daemon_thread, self.folder.confirm, path), "write", path)
+
+    async def check_room(self, folder: str) -> None:
+        """Keeps one question from filling a local store. Call it before adding what a client sent to a folder.
+
+        Raises:
+            TooManyRequests: The disk is almost full, and the folder takes up more space than is left.
+        """
+        if self.folder is not None and await self.retry(
+            partial(in_daemon_thread, self.folder.is_over_share, folder), "read", folder
+        ):
+            raise TooManyRequests(
+                "The store's disk is almost full, and this question has used up its share. Ask the app's operator to "
+                "free up space, then try again."
+            )
 
     async def head(self, path: str) -> ObjectMeta | None:
         async def read() -> ObjectMeta | None:
@@ -511,6 +525,10 @@ _NO_FULL_SYNC = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
 _NO_FOLDER_SYNC = (errno.EACCES, errno.EINVAL, errno.EBADF)
 """Errors from systems that can't sync a folder, such as Windows, and from parents that others own."""
 
+_LOW_DISK_BYTES = 1024 * 1024 * 1024
+_MIN_SHARE_BYTES = 4 * 1024 * 1024
+_MIN_FILE_BYTES = 16 * 1024  # Even empty files take up space: ext4 has one inode for this many bytes.
+
 
 class LocalFolder:
     """The root folder of a store.
@@ -592,6 +610,16 @@ class LocalFolder:
             finally:
                 _remove(other_name)
         self._unsynced_names.discard(path)
+
+    def is_over_share(self, path: str) -> bool:
+        """Whether the disk is almost full, and a folder takes up more space than is left."""
+        used, free = 0, shutil.disk_usage(self.root).free
+        for file in (self.root / path).rglob("*") if free < _LOW_DISK_BYTES else ():
+            with contextlib.suppress(FileNotFoundError):  # A temporary file.
+                used += max(file.stat().st_size, _MIN_FILE_BYTES)
+            if used > max(free, _MIN_SHARE_BYTES):
+                return True
+        return False
 
     def is_folder(self, path: str) -> bool:
         return (self.root / path).is_dir()

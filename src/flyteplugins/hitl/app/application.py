@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import cached_property
 from io import BytesIO
 from tempfile import TemporaryFile
@@ -12,6 +12,7 @@ from weakref import WeakKeyDictionary
 
 from fastapi.applications import FastAPI
 from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
+from starlette.requests import HTTPConnection
 from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -20,10 +21,11 @@ from .._core.settings import Settings
 from .._core.version import __version__
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
+from ..errors import TooManyRequests
 from . import api, files, inbox, pages, reviews
 from .problems import ERROR_RESPONSE, ErrorsMiddleware, problem_schemas
 from .rendering import StaticFiles
-from .state import EXIT_STACK, HEAD_ONLY, AppState
+from .state import ANYONE, EXIT_STACK, HEAD_ONLY, AppState, release_disk, reserve_disk
 
 _DESCRIPTION = """
 Answers the questions of workflows. Each question has a `request_id`. To see or answer it, send the token of its link or
@@ -80,6 +82,7 @@ class _App(FastAPI):
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         scope["app"] = self
+        scope.setdefault("state", {})
         handler = self._handler if scope["type"] == "http" else self.router
         await handler(scope, receive, send)
 
@@ -144,9 +147,10 @@ class BufferingMiddleware:
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
-        self._in_memory: WeakKeyDictionary[IO[bytes], int] = WeakKeyDictionary()  # Long replies, and their sizes.
+        self._in_memory: WeakKeyDictionary[IO[bytes], tuple[str, int]] = WeakKeyDictionary()  # Owners and sizes.
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        connection = HTTPConnection(scope)
         held: list[Message] = []
         long_body: IO[bytes] | None = None
 
@@ -162,21 +166,30 @@ class BufferingMiddleware:
                 await send(message)
             elif len(body) <= _PIECE_BYTES:
                 held.append(message)
-            else:
-                try:
-                    long_body = await in_thread(_temporary_file, body)
-                except OSError:  # The disk is full.
-                    if sum(size for each, size in self._in_memory.items() if not each.closed) < _MAX_BYTES_IN_MEMORY:
-                        long_body = BytesIO(body)
-                        self._in_memory[long_body] = len(body)
-                    else:
-                        held.clear()
-                        await PlainTextResponse(_DISK_FULL, 503, SECURITY_HEADERS)(scope, receive, buffer)
+            elif (long_body := await self._keep(connection, body)) is None:
+                held.clear()
+                await PlainTextResponse(_DISK_FULL, 503, SECURITY_HEADERS)(scope, receive, buffer)
 
-        await self._app(scope, receive, buffer)
-        await flush()
-        if long_body is not None:
-            await _send_file(long_body, send)
+        try:
+            await self._app(scope, receive, buffer)
+            await flush()
+            if long_body is not None:
+                await _send_file(long_body, send)
+        finally:
+            release_disk(connection)
+
+    async def _keep(self, connection: HTTPConnection, body: bytes) -> IO[bytes] | None:
+        """Keeps a long reply on disk, or else in memory. Returns `None` if its owner has no room in either."""
+        with suppress(OSError, TooManyRequests):
+            await reserve_disk(connection, len(body))
+            return await in_thread(_temporary_file, body)
+        owner = getattr(connection.state, "owner", ANYONE)
+        kept = [entry for file, entry in self._in_memory.items() if not file.closed]
+        if sum(size for each, size in kept if each == owner) >= _MAX_BYTES_IN_MEMORY - sum(size for _, size in kept):
+            return None
+        file = BytesIO(body)
+        self._in_memory[file] = (owner, len(body))
+        return file
 
 
 def _temporary_file(content: bytes) -> IO[bytes]:

@@ -19,7 +19,7 @@ from starlette.datastructures import FormData, UploadFile
 from starlette.formparsers import MultiPartException, MultiPartParser
 from starlette.requests import Request as HttpRequest
 
-from .._core.concurrency import in_thread
+from .._core.concurrency import Slots, in_thread
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._forms.field_type import FormEntries, Pair
@@ -35,9 +35,10 @@ from ..errors import (
     MediaTypeRefused,
     RequestClosed,
     StoreUnavailable,
+    TooManyRequests,
     UploadTooLarge,
 )
-from .state import ANYONE, Number, admit, owner_of, read_request, state_of, take_turn, turn
+from .state import ANYONE, Number, admit, owner_of, read_request, reserve_disk, state_of, take_turn, turn
 
 
 class Access(BaseModel):
@@ -261,8 +262,7 @@ def declared_length(http_request: HttpRequest) -> int:
 async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitable[BodyT]]) -> BodyT:
     """Receives and parses a body. Until the reply is sent, the app handles no other answer to the same question."""
     limits = state_of(http_request).limits
-    if (owner := await _owner_in(http_request, http_request.query_params)) != ANYONE:
-        admit(http_request, owner)
+    await _admit_if_known(http_request, http_request.query_params)
     async with _spool_body(http_request) as content:
         size = content.seek(0, os.SEEK_END)
         content.seek(0)
@@ -274,22 +274,35 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
         # Parsing has to wait for a turn, so look for credentials before and after the value. They only pick the queue.
         ends = content.read(_END_BYTES)
         content.seek(max(0, size - _END_BYTES))
-        ends = content.read() + ends
-        admit(http_request, await _owner_in(http_request, dict(_CREDENTIALS.findall(ends.decode("latin-1")))))
-        await take_turn(http_request, limits.answers)
-        content.seek(0)
-        if size > _LARGE_BYTES or sum(map(content.read().count, b"[{,&")) > _LARGE_PARTS:
-            await take_turn(http_request, limits.large_bodies)
-        content.seek(0)
-        body = await parse(content)
-        # Otherwise, someone could hide their credentials to get the further turns of two owners.
-        http_request.state.owner = await owner_of(http_request, body.request_id, body.credentials)
-        return body
+        await _admit_if_known(http_request, _credentials_in(content.read() + ends))
+        admit(http_request, ANYONE)
+
+        async def parse_in_turn(wait_for: Callable[[Slots], Awaitable[None]]) -> BodyT:
+            await wait_for(limits.answers)
+            content.seek(0)
+            if size > _LARGE_BYTES or sum(map(content.read().count, b"[{,&")) > _LARGE_PARTS:
+                await wait_for(limits.large_bodies)
+            content.seek(0)
+            return await parse(content)
+
+        if http_request.state.owner == ANYONE:
+            # Find the owner, and queue again. Otherwise, someone could hide their credentials to get two turns at once.
+            async with contextlib.AsyncExitStack() as turns:
+                body = await parse_in_turn(lambda slots: turns.enter_async_context(turn(http_request, slots)))
+                http_request.state.owner = await owner_of(http_request, body.request_id, body.credentials)
+                del body  # It must not wait in memory.
+        return await parse_in_turn(partial(take_turn, http_request))
 
 
-async def _owner_in(http_request: HttpRequest, fields: Mapping[str, str]) -> str:
+def _credentials_in(text: bytes) -> dict[str, str]:
+    """Finds credentials in a piece of JSON."""
+    return dict(_CREDENTIALS.findall(text.decode("latin-1")))
+
+
+async def _admit_if_known(http_request: HttpRequest, fields: Mapping[str, str]) -> None:
     credentials = Credentials(token=fields.get("token"), response_path=fields.get("response_path"))
-    return await owner_of(http_request, fields.get("request_id", ""), credentials)
+    if (owner := await owner_of(http_request, fields.get("request_id", ""), credentials)) != ANYONE:
+        admit(http_request, owner)
 
 
 @contextlib.asynccontextmanager
@@ -311,6 +324,11 @@ async def _spool_body(http_request: HttpRequest, bytes_of_files: int = 0) -> Asy
             size += len(chunk)
             if size > max_body_bytes + bytes_of_files:
                 raise error
+            if size > _SMALL_BYTES:
+                if content.tell() <= _SMALL_BYTES:  # It's about to move to the disk, where each owner has a share.
+                    content.seek(0)
+                    await _admit_if_known(http_request, _credentials_in((content.read() + chunk)[:_END_BYTES]))
+                await reserve_disk(http_request, size)
             await in_thread(content.write, chunk)
         content.seek(0)
         yield content
@@ -421,7 +439,11 @@ async def _parse_multipart(
     http_request: HttpRequest, content: IO[bytes], max_files: int
 ) -> tuple[list[Pair], list[FilePart]]:
     async def chunks() -> AsyncGenerator[bytes, None]:
+        size = content.seek(0, os.SEEK_END)
+        content.seek(0)
         while chunk := await in_thread(content.read, _PARSE_BYTES):
+            if content.tell() % _LARGE_BYTES == 0:  # The parser copies the files.
+                await reserve_disk(http_request, size + content.tell())
             yield chunk
 
     max_body_bytes = state_of(http_request).settings.max_body_bytes
@@ -476,7 +498,7 @@ async def _store_files(http_request: HttpRequest, request: Request, body: FormBo
             upload_id = await _store_file(http_request, request, name, file)
         except InvalidAnswer as error:
             errors.extend(error.errors)
-        except StoreUnavailable:
+        except (StoreUnavailable, TooManyRequests):
             body.lost = tuple((name, file.filename or "") for name, file in files[number:])
             raise
         else:

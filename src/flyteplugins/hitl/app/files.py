@@ -6,7 +6,7 @@ import asyncio
 import json
 import logging
 import re
-from collections.abc import AsyncIterable, Callable
+from collections.abc import AsyncIterable, AsyncIterator, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from typing import Annotated, Any
@@ -25,7 +25,7 @@ from .._content.markdown import render_markdown
 from .._core.concurrency import in_thread
 from .._events.links import Credentials, derive_key
 from .._events.uploads import UNKNOWN_TYPE, check_size, file_field, peek, safe_name
-from .._storage.blobs import Blobs
+from .._storage.blobs import PART_BYTES, Blobs
 from .._storage.records import Attachment, Request, StoredFile
 from ..errors import AttachmentNotFound, FieldError, InvalidAnswer, StoreError
 from .bodies import declared_length
@@ -38,6 +38,7 @@ from .state import (
     RequestByTokenOrPath,
     Token,
     read_request,
+    reserve_disk,
     state_of,
     token_of_key,
     turn,
@@ -354,13 +355,17 @@ async def upload(
         raise InvalidAnswer(FieldError(field="field", reason=reason))
     limits = found.limits.capped(state.settings.max_upload_bytes)
     check_size(declared_length(http_request), safe_name(name), limits)
-    record = await state.service.uploads.receive(
-        request.request_id,
-        limits,
-        http_request.stream(),
-        name=name,
-        media_type=http_request.headers.get("content-type", ""),
-    )
+
+    async def chunks() -> AsyncIterator[bytes]:
+        size = 0
+        async for chunk in http_request.stream():
+            if size < PART_BYTES:  # Only one part at a time waits on disk.
+                size += len(chunk)
+                await reserve_disk(http_request, size)
+            yield chunk
+
+    media_type = http_request.headers.get("content-type", "")
+    record = await state.service.uploads.receive(request.request_id, limits, chunks(), name=name, media_type=media_type)
     return UploadedFile(upload=record.upload_id, **record.model_dump(include={"name", "media_type", "size", "sha256"}))
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import secrets
+import shutil
+import tempfile
 from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -14,7 +16,7 @@ from fastapi import Depends, Query
 from pydantic import BeforeValidator, WithJsonSchema
 from starlette.requests import ClientDisconnect, HTTPConnection
 
-from .._core.concurrency import Slots
+from .._core.concurrency import Slots, in_thread
 from .._core.settings import Settings
 from .._events.links import Credentials, derive_key, is_derived_key, proof_key
 from .._events.service import Service
@@ -28,6 +30,9 @@ _MAX_CONNECTIONS = 256
 """These need at most about 130 MB together. A proxy in front of the app uses far fewer."""
 
 _MIN_REQUESTS = 6  # What each owner may have, however busy the app is. A browser opens this many connections.
+
+_MIN_DISK_BYTES = 16 * 1024 * 1024  # What each owner may use, however full the disk is.
+_DISK_BYTES = 1024 * 1024 * 1024  # For all requests together, plus room for forms with files.
 
 ANYONE = "anyone"
 """The owner of all requests without valid credentials."""
@@ -44,7 +49,7 @@ def max_connections() -> int:
 
 
 class Limits:
-    """Shares the app's connections, time and memory between its users.
+    """Shares the app's connections, time, memory and disk between its users.
 
     Each HTTP request has an owner: the question or inbox that it has credentials for, or else `ANYONE`. A route calls
     `admit` before it uses the store, and takes turns with other owners for everything that is costly. To avoid
@@ -54,10 +59,11 @@ class Limits:
     def __init__(self) -> None:
         self.requests: Counter[str] = Counter()  # Running requests, by owner.
         self.max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
+        self.disk: dict[int, tuple[str, int]] = {}  # The owner and size of temporary files, by request.
         self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
         self.reads = Slots(4)  # Each has a stored answer in memory.
         self.answers = Slots(4)
-        self.large_bodies = Slots(1)  # Each takes up to ten seconds and 100 MB.
+        self.large_bodies = Slots(1)  # Each takes up to five seconds and 100 MB.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
         self.listings = Slots(2)  # Each may have a stored answer in memory, too.
         self.downloads = Slots(16)  # Until the store has sent the first bytes.
@@ -137,6 +143,34 @@ def admit(connection: HTTPConnection, owner: str) -> None:
         limits.requests -= Counter([owner])
 
     connection.scope[EXIT_STACK].callback(release)
+
+
+async def reserve_disk(connection: HTTPConnection, size: int) -> None:
+    """Lets a request have `size` bytes in temporary files, until `release_disk`.
+
+    An owner may use as much space as is still free. So one gets a lot, but always leaves some for others.
+
+    Raises:
+        TooManyRequests: The owner has used up their share.
+    """
+    state, owner = state_of(connection), getattr(connection.state, "owner", ANYONE)
+    disk = state.limits.disk
+    disk[id(connection.scope["state"])] = (owner, size)
+    used = sum(size for each, size in disk.values() if each == owner)
+    if used <= _MIN_DISK_BYTES:
+        return
+    # A form with files is on the disk twice while it's parsed, and needs as much again to stay free.
+    limit = _DISK_BYTES + 4 * state.settings.max_upload_bytes
+    free = await in_thread(lambda: shutil.disk_usage(tempfile.gettempdir()).free)
+    if used > min(free, limit - sum(size for _, size in disk.values())):
+        release_disk(connection)
+        raise TooManyRequests(
+            "The app doesn't have enough disk space for this request right now. Try again in a moment, or send less."
+        )
+
+
+def release_disk(connection: HTTPConnection) -> None:
+    state_of(connection).limits.disk.pop(id(connection.scope["state"]), None)
 
 
 @asynccontextmanager

@@ -138,7 +138,7 @@ function uploadOf(name, row, file) {
     });
     request.addEventListener("load", () => {
       if (request.status === 201) done(JSON.parse(request.responseText));
-      else call.fail(reasonOf(request), request.status >= 500);
+      else call.fail(reasonOf(request), request.status === 429 || request.status >= 500);
     });
     request.addEventListener("error", () => call.fail("The app can’t be reached.", true));
     request.addEventListener("loadend", release);
