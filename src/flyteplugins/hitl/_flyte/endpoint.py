@@ -33,6 +33,7 @@ _READY_SECONDS = 10.0
 
 _HEALTH = "/health"
 _MAX_HOST = 253
+_MAX_REPLY_BYTES = 64 * 1024
 _SIGN_IN = (301, 302, 303, 307, 308, 401, 403, 407)
 _TEMPORARY_ERRORS = (408, 425, 429, 500, 502, 503, 504)
 
@@ -117,7 +118,7 @@ async def _fetch(url: str, seconds: float) -> httpx.Response:
     # A proxy for the internet can't reach these hosts, and its error would look like the app's.
     host = urlsplit(url).hostname or ""
     is_local = host in ("localhost", "127.0.0.1", "::1") or host.endswith((".localhost", ".cluster.local"))
-    headers = {"Accept": "application/json"}
+    headers = {"Accept": "application/json", "Accept-Encoding": "identity"}
     if host.endswith(".localhost"):
         # Browsers know that these names mean this machine. Python on Linux often does not.
         url, headers["Host"] = url.replace(host, "127.0.0.1", 1), urlsplit(url).netloc
@@ -129,9 +130,22 @@ async def _fetch(url: str, seconds: float) -> httpx.Response:
     )
     async with httpx.AsyncClient(verify=context, trust_env=not is_local, timeout=seconds) as client:
         try:
-            return await asyncio.wait_for(client.get(url, headers=headers), seconds)
+            return await asyncio.wait_for(_get_start(client, url, headers), seconds)
         except (asyncio.TimeoutError, httpx.TimeoutException):
             raise TimeoutError(f"timed out: no complete answer within {seconds:g} seconds") from None
+
+
+async def _get_start(client: httpx.AsyncClient, url: str, headers: dict[str, str]) -> httpx.Response:
+    """Reads only the start of a reply, and doesn't decompress it. Another user's program may have taken the port."""
+    content = b""
+    async with client.stream("GET", url, headers=headers) as reply:
+        async for chunk in reply.aiter_raw():
+            content += chunk
+            if len(content) > _MAX_REPLY_BYTES:
+                break
+    start = httpx.Response(reply.status_code, content=content)
+    start.next_request = reply.next_request
+    return start
 
 
 def _redirect_target(location: str, address: str) -> str:
@@ -158,7 +172,7 @@ def _other(reply: httpx.Response) -> ProbeResult:
 def _json(reply: httpx.Response) -> dict[str, Any]:
     try:
         content = json.loads(reply.content)
-    except ValueError:
+    except (ValueError, RecursionError):
         return {}
     return content if isinstance(content, dict) else {}
 
