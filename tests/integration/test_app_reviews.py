@@ -292,3 +292,27 @@ def test_invalid_decisions_do_not_count_at_the_deadline(
     assert save_decisions(site, link, {0: 1, 1: 99}).status_code == 200
     assert link.wait() == expected
     assert "that pass its checks" in site.client.get(link.form_url).text
+
+
+def test_decisions_are_not_converted_again_for_each_invalid_one(site: Site) -> None:
+    converted = []
+
+    def convert(number: int) -> int:
+        converted.append(number)
+        return number
+
+    def first_error(decisions: list[int | None]) -> dict[str, str] | None:
+        return next(({str(number): "Too high."} for number, each in enumerate(decisions) if each), None)
+
+    data_type = Annotated[int, AfterValidator(convert)]
+    link = ask(site, 20, data_type, validate=first_error, allow_partial=True, timeout_seconds=4)
+    assert save_decisions(site, link, {number: number for number in range(20)}).status_code == 200
+    assert link.wait() == [0, *[None] * 19]
+    assert converted.count(19) == 1
+
+
+def test_a_decision_that_is_too_large_for_a_form_can_be_replaced(site: Site) -> None:
+    link = ask(site, 1, list[int])
+    assert save_decisions(site, link, {0: [1] * 20_000}).status_code == 200
+    for address in (link.form_url, f"/review/{link.request_id}/items?token={link.token}"):
+        assert "too large to edit here" in site.client.get(address).raise_for_status().text

@@ -454,18 +454,18 @@ async def run_validator(validate: Validate, value: object) -> tuple[FieldError, 
         result = await in_daemon_thread(validate, value)
         # Calling an async function only returns a coroutine.
         errors = _returned_errors(await result if inspect.isawaitable(result) else result)
-        return _limit_errors(errors) if errors else ()
+        return limit_errors(errors) if errors else ()
     except InvalidAnswer as error:
-        return _limit_errors([_within_value(each) for each in error.errors])
+        return limit_errors([_within_value(each) for each in error.errors])
     except ValidationError as error:
         details = error.errors(include_url=False, include_input=False)
-        return _limit_errors(
+        return limit_errors(
             [FieldError(field=".".join(["value", *map(str, e["loc"])]), reason=e["msg"]) for e in details]
         )
     except HitlError:
         raise  # Some are ValueErrors too, and mean that the function itself misuses this package.
     except (ValueError, AssertionError) as error:
-        return _limit_errors([FieldError(field="value", reason=str(error))])
+        return limit_errors([FieldError(field="value", reason=str(error))])
 
 
 def _returned_errors(result: object) -> Sequence[FieldError]:
@@ -492,7 +492,7 @@ def _within_value(error: FieldError) -> FieldError:
     return FieldError(field=f"value.{error.field}" if error.field else "value", reason=error.reason)
 
 
-def _limit_errors(errors: Sequence[FieldError]) -> tuple[FieldError, ...]:
+def limit_errors(errors: Sequence[FieldError]) -> tuple[FieldError, ...]:
     """At least one error, and no more than a page can show."""
     errors = errors or [FieldError(field="value", reason=NO_REASON)]
     kept = [

@@ -253,7 +253,8 @@ class Service:
             return links.decrypt(request.request_id, secret) if isinstance(secret, str) else secret
 
         locate = partial(self.uploads.as_file, request.request_id)
-        return Form(request.question.answer_schema).transform(response.value, {"secret": decrypt, "file": locate})
+        form = Form(request.question.answer_schema)
+        return await in_thread(form.transform, response.value, {"secret": decrypt, "file": locate})
 
     async def status(self, request: Request) -> Status:
         response, latest = await self.response(request), await self.latest_check(request)

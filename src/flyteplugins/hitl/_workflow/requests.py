@@ -25,7 +25,7 @@ from .._core.concurrency import Slots, background, check_obstore, in_daemon_thre
 from .._core.event import Event, Labels
 from .._core.settings import Settings
 from .._core.types import UNSET, Outcome, Status
-from .._events.answers import Validate, run_validator
+from .._events.answers import Validate, invalid_answer, limit_errors, run_validator
 from .._events.history import RequestHistory
 from .._events.links import FormLink
 from .._events.reviews import changed_suggestions, chunk_refs, split_items
@@ -37,7 +37,7 @@ from .._forms.containers import review_schema
 from .._forms.form import check_sendable
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
 from .._forms.python_types import as_python
-from .._forms.validation import ROOT, InvalidValue, format_path
+from .._forms.validation import ROOT, InvalidValue
 from .._storage.blobs import Blobs
 from .._storage.records import (
     Fallback,
@@ -120,9 +120,11 @@ class WaitableRequest(Generic[T]):
     async def _without_invalid_decisions(self, response: Response) -> Response:
         """Validates the decisions that a review had at its deadline, because nobody submitted them."""
         question = self.request.question
-        while question.is_validated and response.is_partial(self.request) and (errors := await self._errors(response)):
+        while question.is_validated and response.is_partial(self.request):
+            if not (errors := await self._all_errors(response)):
+                break
             logger.warning("Ignoring decisions on “%s”: %s", clean_line(question.name), clean_line(errors[0].reason))
-            invalid = {error.field.removeprefix(f"{ROOT}.").partition(".")[0] for error in errors}
+            invalid = _items_with(errors)
             saved: Any = response.value
             kept: Any = [None if str(number) in invalid else each for number, each in enumerate(saved)]
             if kept == saved or all(each is None for each in kept):  # Then it times out as if nobody had decided.
@@ -130,12 +132,30 @@ class WaitableRequest(Generic[T]):
             response = response.model_copy(update={"value": kept})
         return response
 
+    async def _all_errors(self, response: Response) -> Sequence[FieldError]:
+        """Finds all invalid decisions, even if the user's function stops at the first. Converts them only once."""
+        try:
+            decisions: Any = await self._value(response)
+        except InvalidValue as error:
+            return invalid_answer(error.problems).errors
+        decided = {str(number) for number, each in enumerate(decisions) if each is not None}
+        found: list[FieldError] = []
+        while self.validate is not None and (errors := await run_validator(self.validate, list(decisions))):
+            found += errors
+            invalid = _items_with(errors) & decided
+            decided -= invalid
+            if not invalid or not decided:
+                break
+            for number in invalid:
+                decisions[int(number)] = None
+        return found
+
     async def _errors(self, response: Response) -> Sequence[FieldError]:
         """Validates an answer with the Python type, which may be stricter than its schema, and the user's function."""
         try:
             value = await self._value(response)
         except InvalidValue as error:
-            return [FieldError(field=format_path((ROOT, *each.path)), reason=each.reason) for each in error.problems]
+            return limit_errors(invalid_answer(error.problems).errors)
         return () if self.validate is None else await run_validator(self.validate, value)
 
     async def _stored_value(self, response: Response) -> T:
@@ -154,7 +174,7 @@ class WaitableRequest(Generic[T]):
         review = self.request.question.review
         rows = response.rows if review is None else {ROOT: range(review.count)}
         if not self.answer.needs_workflow and self.answer.initial is None:
-            return self.answer.from_json(value, rows)
+            return await in_thread(self.answer.from_json, value, rows)
         # The user's own validators may block or call Flyte, so they can't run on this loop. It may be Flyte's.
         return await in_daemon_thread(self.answer.from_json, value, rows)
 
@@ -175,7 +195,9 @@ class WaitableRequest(Generic[T]):
         if self.request.question.review is not None:
             read = partial(changed_suggestions, self.runtime.service, self.request, response)
             return await self._retry(read, "read the answer to")
-        return self.answer.changes(response.value, response.rows) if response.status == "completed" else ()
+        if response.status != "completed":
+            return ()
+        return await in_thread(self.answer.changes, response.value, response.rows)
 
     def show_in_notebook(self) -> None:
         """Shows a card with the question, and updates it when the question is closed."""
@@ -188,6 +210,10 @@ class WaitableRequest(Generic[T]):
             card.update({"text/html": context.notebook_card(self.link, response)}, raw=True)
 
         background.submit(update)
+
+
+def _items_with(errors: Sequence[FieldError]) -> set[str]:
+    return {error.field.removeprefix(f"{ROOT}.").partition(".")[0] for error in errors}
 
 
 def _event_closed(request: Request, response: Response) -> EventClosed:

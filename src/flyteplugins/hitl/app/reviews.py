@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Annotated, Any
@@ -24,7 +25,7 @@ from .._forms.form import Form
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import Item, Request, Response
 from .._text import truncate
-from ..errors import FieldError, InvalidAnswer, ReviewMoved
+from ..errors import BodyTooLarge, FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
 from .inbox import inbox_query
 from .problems import body_schema, wants_json
@@ -82,17 +83,21 @@ def _decision_variables(
     The form contains what was typed, or else the decision, or else the suggestion.
     """
     form = decision_form(request)
+    field = None
+    reasons = [(error.field, error.reason) for error in errors]
     if typed:
-        entries = typed
+        field = form.field(typed, reasons)
     elif number in decided:
-        entries = form.fill(decided[number])
-    else:
-        entries = form.blank() if item.initial is None else form.fill(item.initial.value)
-    field = form.field(entries, [(error.field, error.reason) for error in errors])
+        # A program can save more than a form can show. People must still be able to replace that decision.
+        with suppress(BodyTooLarge):
+            field = form.field(form.fill(decided[number]), reasons)
+    is_too_large = field is None and number in decided
+    field = field or form.field(form.blank() if item.initial is None else form.fill(item.initial.value), reasons)
     return {
         "item": _item_view(form, item, number, decided),
         "shown": item.shown if isinstance(item.shown, str) else _format_item(item.shown),
         "field": field,
+        "is_too_large": is_too_large,
         "problems": problem_views(field, errors),
     }
 
@@ -393,9 +398,12 @@ async def items(
     access = await access_to(http_request, request.request_id)
     max_bytes = state_of(http_request).settings.max_body_bytes
 
+    was_costly = False
+
     def render(item: Item, number: int) -> ReviewItem:
+        nonlocal was_costly
         variables = _decision_variables(request, item, number, review_state.decided)
-        view, form = variables["item"], None
+        view, form, was_costly = variables["item"], None, variables["is_too_large"]
         has_same_buttons = variables["field"].sends
         if not has_same_buttons:
             form = markup(http_request, "_review_decision.html", _BASE, access=access, max_bytes=max_bytes, **variables)
@@ -412,7 +420,7 @@ async def items(
     for first in range(start, min(start + count, review.count), _ITEMS_AT_ONCE):
         for item in await service.review_items.items(review, first, min(_ITEMS_AT_ONCE, count - len(found))):
             found.append(await in_thread(render, item, start + len(found)))
-            if sum(len(each.html) + len(each.form or "") for each in found) >= _MAX_HTML_CHARACTERS:
+            if was_costly or sum(len(each.html) + len(each.form or "") for each in found) >= _MAX_HTML_CHARACTERS:
                 return ReviewItems(items=found)
     return ReviewItems(items=found)
 
