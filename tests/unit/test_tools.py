@@ -14,7 +14,7 @@ from typing import Annotated, Any
 import flyte
 import pytest
 from flyte.ai import agents
-from pydantic import BaseModel, Field, SecretStr
+from pydantic import AfterValidator, BaseModel, Field, SecretStr
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import InvalidParameter
@@ -422,3 +422,12 @@ def test_a_tool_in_a_plain_thread_runs_once_although_its_task_restarts() -> None
     with answers({"deploy": True}):
         for _ in range(2):
             assert flyte.with_runcontext(name="release").run(uses_a_plain_thread).outputs()[0] == "Deployment 1"
+
+
+def test_an_accepted_edit_is_not_validated_again() -> None:
+    @hitl.requires_approval
+    def tip(amount: Annotated[float, Field(gt=0), AfterValidator(lambda amount: round(amount, 2))]) -> float:
+        return amount
+
+    with answers({"tip": edited(amount=0.001)}):
+        assert tip(1.0) == 0

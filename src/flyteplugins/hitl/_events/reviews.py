@@ -16,12 +16,21 @@ from pydantic_core import to_json
 from .._core.concurrency import gather_limited, in_thread
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
+from .._forms.field_type import FormEntries
 from .._forms.form import Form
-from .._forms.validation import MAX_CHANGE_PARTS, MAX_PROBLEMS, count_parts, validation_budget
+from .._forms.validation import (
+    MAX_CHANGE_PARTS,
+    MAX_PATH_BYTES,
+    MAX_PROBLEMS,
+    InvalidValue,
+    count_parts,
+    long_path_bytes,
+    validation_budget,
+)
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved, StoreUnavailable
-from .answers import Check, Submission, nonce_for
+from .answers import Check, Submission, invalid_answer, nonce_for
 from .links import Credentials
 
 if TYPE_CHECKING:
@@ -160,10 +169,11 @@ def undecided_message(left: int, count: int) -> str:
 
 def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
     decided = state.decided_after(batch)
-    size, parts = 0, 1 + review_of(request).count - len(decided)
+    size, paths, parts = 0, 0, 1 + review_of(request).count - len(decided)
     for value in decided.values():
         size, parts = size + len(canonical_json([value])), parts + count_parts(value)
-        if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS:
+        paths += long_path_bytes(value)
+        if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
             reason = (
                 f"All decisions together are too long. The limit is {MAX_DECISIONS_BYTES:,} bytes and "
                 f"{MAX_CHANGE_PARTS:,} values. Shorten some of them."
@@ -176,7 +186,7 @@ def _validate_decisions(
     request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int]
 ) -> dict[int, JsonValue]:
     count = review_of(request).count
-    question = request.question.model_copy(update={"answer_schema": decision_schema(request.question.answer_schema)})
+    form = decision_form(request)
     if len(decisions) > count or len(withdrawn) > count:
         reason = f"There are more decisions than the {count:,} items. Send one decision per item."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
@@ -185,9 +195,10 @@ def _validate_decisions(
     for items, decision in decisions:
         _check_numbers(request, items, "items")
         try:
-            value = Submission(value=decision, channel=Channel.FORM).validate_value(question)
-        except InvalidAnswer as error:
-            raise InvalidAnswer(*_errors_for_items(items, error.errors)) from None
+            value = form.parse_form(decision) if isinstance(decision, FormEntries) else form.parse_json(decision)
+        except (InvalidValue, InvalidAnswer) as error:
+            errors = error.errors if isinstance(error, InvalidAnswer) else invalid_answer(error.problems).errors
+            raise InvalidAnswer(*_errors_for_items(items, errors)) from None
         checked.update(dict.fromkeys(items, value))
     return checked
 

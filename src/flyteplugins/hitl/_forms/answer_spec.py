@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import errno
 import json
 import math
 from abc import ABC, abstractmethod
@@ -167,10 +168,11 @@ class PydanticSpec(AnswerSpec[T]):
             )
         return replace(answer, on_timeout=ProvidedValue(value=original, json=kept))
 
-    def to_json(self, value: object) -> JsonValue:
+    def to_json(self, value: object, *, is_valid: bool = False) -> JsonValue:
         """Converts a value of the type to JSON, including its secrets, or raises `InvalidValue`."""
         try:
-            self._adapter.validate_python(value, strict=True)
+            if not is_valid:  # A type may reject what its own validators return.
+                self._adapter.validate_python(value, strict=True)
         except ValidationError as error:
             raise InvalidValue(*_problems(error)) from None
         return self._editor.to_json(value)
@@ -182,6 +184,10 @@ class PydanticSpec(AnswerSpec[T]):
             raise InvalidValue(*_problems(error)) from None
         except (OverflowError, RecursionError):
             raise InvalidValue("A value is too large, or nested too deeply.") from None
+        except OSError as error:  # Pydantic looks up types such as `FilePath` on disk.
+            if error.errno != errno.ENAMETOOLONG:
+                raise
+            raise InvalidValue("A path is too long.") from None
         # Pydantic's time zone equals `timezone.utc`, but isn't the same object.
         return made.astimezone(timezone.utc) if isinstance(made, datetime) and made.tzinfo else made
 
@@ -369,7 +375,7 @@ class ValueEditor:
 
     def _merge_leaf(self, original: Any, baseline: Any, answer: Any) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.
-        if hasattr(answer, "get_secret_value") and not answer.get_secret_value():
+        if hasattr(type(answer), "get_secret_value") and not answer.get_secret_value():
             return original
         before = original if baseline is UNKNOWN else baseline
         is_untouched = baseline is answer or self._text(before) == self._text(answer)
@@ -442,7 +448,7 @@ class ValueEditor:
             return None if math.isnan(value) else float(value)
         if isinstance(value, datetime):
             return datetime.isoformat(value)  # Pandas would add nanoseconds.
-        if hasattr(value, "get_secret_value"):
+        if hasattr(type(value), "get_secret_value"):
             return self.to_json(value.get_secret_value())
         try:
             try:
@@ -525,7 +531,9 @@ def _equal(one: Any, other: Any) -> bool:
 def _container_like(original: Any, parts: Any) -> Any:
     """Returns a container of the same type with other content."""
     if isinstance(original, tuple):
-        return original._make(parts) if hasattr(original, "_make") else type(original)(parts)
+        if not hasattr(original, "_make"):
+            return type(original)(parts)
+        return original._make(parts) if len(parts) == len(original) else tuple(parts)
     if type(original) in (list, dict, set, frozenset):
         return type(original)(parts)
     if not hasattr(original, "clear"):

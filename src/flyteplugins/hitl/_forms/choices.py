@@ -35,8 +35,10 @@ from .validation import (
     ValidationProblem,
     ValidationProblems,
     check_count,
+    count_values,
     describe,
     describe_kind,
+    extra_values,
     is_same,
     join_words,
     label_from_name,
@@ -111,6 +113,8 @@ class ChoiceType(FieldType):
         found = self._index.get(("key", text)) or self._index.get(("label", text), [])
         if len(found) != 1:
             raise InvalidValue(self._not_one_of(quoted(text)))
+        if found[0].key != text:
+            count_values(extra_values(found[0].value))
         return found[0].value
 
     def choices(self, chosen: Sequence[str]) -> tuple[Choice, ...]:

@@ -8,9 +8,10 @@ from abc import abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from decimal import MAX_PREC, Context, Decimal
+from decimal import Decimal
 from functools import cached_property
 from typing import Any, ClassVar, cast
+from uuid import UUID
 
 from pydantic import JsonValue
 
@@ -28,7 +29,7 @@ from .field_type import (
     nested_name,
     outline_of,
 )
-from .scalars import validate_unicode
+from .scalars import parse_datetime, parse_duration, validate_unicode
 from .validation import (
     InvalidValue,
     Node,
@@ -37,6 +38,7 @@ from .validation import (
     count_values,
     describe,
     describe_kind,
+    extra_values,
     is_same,
     join_words,
     parse_items,
@@ -58,7 +60,21 @@ _ROW = re.compile(r"[a-z0-9]{1,11}")
 _UNNAMED = "unnamed"
 """The row of a mapping whose key was empty from the start. In other rows, an empty key was probably forgotten."""
 
-_EXACT = Context(prec=MAX_PREC)
+_MAX_COLLISIONS = 64
+"""Members of a set, or keys, with the same hash. Python compares all pairs of them, which can take minutes."""
+
+_AS_PYTHON: Mapping[str, Callable[[Any], Any]] = {
+    "decimal": lambda text: text and Decimal(text),
+    "uuid": lambda text: text and UUID(text),
+    "datetime": lambda text: text and parse_datetime(text),
+    "timedelta": lambda text: text and parse_duration(text),
+    "json": lambda value: sorted_json(value).encode() if isinstance(value, (list, dict)) else value,
+    "file": sorted_json,
+    "set": frozenset,
+    "array": tuple,
+    "object": lambda members: (tuple(members), tuple(members.values())),
+}
+"""Converts values so that they are equal, or have the same hash, when that is true in the workflow."""
 
 Part = tuple[str | int, FieldType, JsonValue]
 """A part of a value: its key or index, its type, and the part itself."""
@@ -122,7 +138,9 @@ class CompoundType(FieldType):
 
     def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
         changed = {step: child.transform(part, changes) for step, child, part in self.parts(value)}
-        return list(changed.values()) if self.json_type == "array" else changed  # type: ignore[return-value]
+        whole: Any = list(changed.values()) if self.json_type == "array" else changed
+        change = changes.get("set" if self.node.get("uniqueItems") else str(self.json_type))
+        return cast(JsonValue, whole) if change is None else change(whole)
 
 
 class ObjectType(CompoundType):
@@ -184,8 +202,10 @@ class ObjectType(CompoundType):
                 problems.add("This field is missing. Send it.", (name,))
             elif "default" in child.node:
                 parsed[name] = child.node["default"]
+        count_values(sum(size for name, size in self._default_sizes.items() if name not in content))
+        taken = () if self.node.is_initial else self.node.get("propertyNames", {}).get("not", {}).get("enum", ())
         for name in (each for each in content if each not in self.members):
-            if self.node.get("additionalProperties") in (False, None):
+            if self.node.get("additionalProperties") in (False, None) or name in taken:
                 problems.add(f"There is no such field. Use {self._names}.", (name,))
                 continue
             with problems.at(name):
@@ -235,6 +255,11 @@ class ObjectType(CompoundType):
             for name, child in self.members.items()
         )
         return f"{{{', '.join(members)}}}"
+
+    @cached_property
+    def _default_sizes(self) -> Mapping[Any, int]:
+        nodes = ((name, child.node) for name, child in self.members.items())
+        return {name: size for name, node in nodes if (size := extra_values(node.get("const", node.get("default"))))}
 
     @cached_property
     def _extra(self) -> FieldType:
@@ -432,7 +457,7 @@ class ListType(RowsType):
     def validate(self, values: list[JsonValue]) -> JsonValue:
         check_count(self.node, len(values))
         if self.node.get("uniqueItems"):
-            _check_unique(self.item.node, values)
+            _check_unique(self.item, values)
             # Sort sets: a restarted task must ask the same question, whatever order Python gives it.
             values.sort(key=_set_order)
         return values
@@ -454,27 +479,24 @@ class OneFieldType(ListType):
         yield from self.entries(self.node.get("default"), name)
 
 
-def _check_unique(item: Node, values: list[JsonValue]) -> None:
+def _check_unique(item: FieldType, values: list[JsonValue]) -> None:
     problems = ValidationProblems()
     seen: set[object] = set()
-    for number, value in enumerate(values):
-        hashable = _hashable(item, value)
+    for number, hashable in enumerate(_hashables(item, values)):
         if hashable in seen:
             problems.add("This entry appears twice. Remove one.", (number,))
         seen.add(hashable)
     problems.raise_any()
 
 
-def _hashable(item: Node, value: JsonValue) -> object:
-    """A value that is equal to another one if a Python set would keep only one of them, as with `1 == 1.0`."""
-    if isinstance(value, (int, float)) or (isinstance(value, str) and item.get("format") == "decimal"):
-        # As bytes, because a sender can choose numbers with the same hash, which would take minutes to compare.
-        return str(Decimal(value).normalize(_EXACT) or 0).encode()
-    if isinstance(value, list):
-        return tuple(_hashable(item, each) for each in value)
-    if isinstance(value, dict):
-        return frozenset((name, _hashable(item, each)) for name, each in value.items())
-    return value
+def _hashables(item: FieldType, values: Iterable[JsonValue]) -> Sequence[object]:
+    """Converts members of a set, or keys, and rejects them if they were chosen to have the same hash."""
+    converted = (item.transform(value, _AS_PYTHON) for value in values)
+    # With text, whose hash is random. Different hashes can also be chosen to compete for the same places in a set.
+    hashables = [(str(hash(each)), each) for each in converted]
+    if max(Counter(text for text, _ in hashables).values(), default=0) > _MAX_COLLISIONS:
+        raise InvalidValue(f"More than {_MAX_COLLISIONS} entries are equal or have the same hash. Send fewer of them.")
+    return hashables
 
 
 def _set_order(value: JsonValue) -> tuple[bool, float, str]:
@@ -536,20 +558,23 @@ class MapType(RowsType):
 
     def _parse_entries(self, keyed: Iterable[tuple[str, Any]], parse: Callable[[Any], JsonValue]) -> JsonValue:
         problems = ValidationProblems()
+        keys: list[JsonValue] = []
         values: dict[str, JsonValue] = {}
         for key, each in keyed:
             with problems.at(key):
-                parsed = self._parse_key(key)
+                keys.append(self._parse_key(key))
+                parsed = key_text(keys[-1])
                 if parsed in values:
                     raise InvalidValue(f"The name {quoted(parsed)} appears twice. Use each name once.")
                 values[parsed] = parse(each)
         problems.raise_any()
         check_count(self.node, len(values))
+        _hashables(self.key, keys)
         return values
 
-    def _parse_key(self, key: str) -> str:
+    def _parse_key(self, key: str) -> JsonValue:
         try:
-            return key_text(self.key.parse_json(key))
+            return self.key.parse_json(key)
         except InvalidValue as error:
             if key == "null" and self.node.is_initial:
                 raise InvalidValue(

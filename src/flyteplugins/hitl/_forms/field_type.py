@@ -15,7 +15,7 @@ from pydantic import JsonValue
 
 from .._core.types import KIND
 from ..errors import BodyTooLarge
-from .validation import ROOT, InvalidValue, Node, Path, describe, format_path
+from .validation import ROOT, InvalidValue, Node, Path, count_field_type, describe, format_path, sorted_json
 
 _ADDED_ROW = re.compile(r"n[0-9]{1,9}")
 
@@ -130,7 +130,12 @@ class PageBudget:
     _fields_left = 20_000.0
 
     def spend(self, shown: FormField) -> FormField:
-        self._fields_left -= 1 + len(shown.choices) / 10 + (len(shown.name) + len(shown.path)) / 100
+        # Each row also repeats the author's texts, such as descriptions and defaults.
+        texts = (shown.label, shown.description, shown.hint, shown.text[:100_000], *shown.attributes.values())
+        characters = sum(map(len, texts)) + sum(len(each.key) + len(each.label) for each in shown.choices)
+        added = sum(len(each.added) for each in shown.rows) + len(shown.added)
+        self._fields_left -= max(1 + len(shown.choices) / 10, characters / 400, added / 25)
+        self._fields_left -= (len(shown.name) + len(shown.path)) / 100
         # Each of these takes up to 100 bytes of memory while it is escaped for a page.
         self._fields_left -= sum(map((shown.text + shown.exact).count, "\"'<>&")) / 50
         if self._fields_left < 0:
@@ -311,7 +316,7 @@ class FormattedValue:
 
 
 Transforms = Mapping[str, Callable[[JsonValue], JsonValue]]
-"""Functions that replace values, by the name of the field type."""
+"""Functions that replace values, by the name of the field type. For containers, by `set`, `array` or `object`."""
 
 
 class FieldType(ABC):
@@ -340,7 +345,12 @@ class FieldType(ABC):
 
     def child(self, schema: object, name: str = "") -> FieldType:
         """Returns the field type of a nested schema; `name` is its property name, if it has one."""
-        return field_type_of(self.node.child(schema, name))
+        count_field_type()
+        node = self.node.child(schema, name)
+        field_type = field_type_of(node)
+        if node.is_recursive:  # Otherwise, each branch of a tree would get its own field types.
+            field_type = node.recursive_types.setdefault((sorted_json(schema), name, node.trail), field_type)
+        return field_type
 
     @abstractmethod
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:

@@ -32,6 +32,7 @@ from .scalars import HIDDEN, SECRET_FORMAT, SecretType
 from .validation import (
     MAX_CHANGE_PARTS,
     MAX_PARTS,
+    MAX_PATH_BYTES,
     ROOT,
     InvalidValue,
     Node,
@@ -40,6 +41,7 @@ from .validation import (
     count_parts,
     format_path,
     is_same,
+    long_path_bytes,
     sorted_json,
     subschemas,
     validation_budget,
@@ -213,14 +215,14 @@ class Form:
         if reasons:
             problems = [ValidationProblem(reason, path_of(name)) for name, reason in reasons.items()]
             raise InvalidValue(*problems[:_MAX_FIELD_ERRORS])
-        return _validate_depth(self._validate_size(value))
+        return _validate_paths(self._validate_size(value))
 
     def parse_json(self, value: object) -> JsonValue:
         """Validates a JSON value and returns it in the normalized form that is stored."""
         try:
             with validation_budget():
                 # Afterwards too, because defaults and JSON inside of texts add values.
-                return _validate_depth(self._validate_size(self._type.parse_json(self._validate_size(value))))
+                return _validate_paths(self._validate_size(self._type.parse_json(self._validate_size(value))))
         except RecursionError:
             raise InvalidValue(_TOO_DEEP) from None
 
@@ -349,6 +351,12 @@ class Form:
         return json.dumps(example)
 
 
+def _validate_paths(value: JsonValue) -> JsonValue:
+    if long_path_bytes(_validate_depth(value)) > MAX_PATH_BYTES:
+        raise InvalidValue("The answer has too many values under long names. Use shorter names.")
+    return value
+
+
 def _validate_depth(value: JsonValue, depth: int = 0) -> JsonValue:
     if depth > _MAX_DEPTH:
         raise InvalidValue(_TOO_DEEP)
@@ -375,7 +383,7 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
         raise InvalidValue(f"It is nested too deeply. The limit for a form is {MAX_NAME_STEPS} levels.")
     if count_parts(value) > MAX_PARTS:
         raise InvalidValue(f"It has too many values. The limit is {MAX_PARTS:,}.")
-    _validate_depth(value)
+    _validate_paths(value)
     try:
         form.field(entries)
     except BodyTooLarge:

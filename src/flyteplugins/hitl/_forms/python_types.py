@@ -10,13 +10,13 @@ import functools
 import math
 import re
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
-from itertools import combinations
+from itertools import combinations, permutations
 from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
@@ -141,6 +141,7 @@ class AnswerSchema(GenerateJsonSchema):
         self._fields = Fields({})
         self._depth = 0
         self._unions: list[Schema] = []
+        self._set_items: list[Schema] = []
 
     def generate_inner(self, schema: Any) -> Schema:
         self._depth += 1
@@ -154,11 +155,39 @@ class AnswerSchema(GenerateJsonSchema):
         custom_type = (schema.get("metadata") or {}).get(CUSTOM_TYPE)
         if custom_type is not None:
             self.custom_types[custom_type.python_type] = custom_type
+        if schema["type"] in ("set", "frozenset"):
+            self._set_items.append(answer.get("items", {}))
         if not self._depth:
             # The references of recursive types can be resolved only at the end.
             for union in self._unions:
-                _check_union([self.resolve_ref_schema(each) for each in union.get("anyOf", ())])
+                variants = [self.resolve_ref_schema(each) for each in union.get("anyOf", ())]
+                _check_union(variants)
+                self._check_files(variants)
+            # Python can't put lists and dicts into a set, and classes decide which of their objects are equal.
+            parts = (part for items in self._set_items for part in self._parts(items, set()))
+            self.needs_workflow |= any(map(_may_be_unhashable, parts))
         return answer
+
+    def _parts(self, schema: Schema, seen: set[str]) -> Iterator[Schema]:
+        """Like `subschemas`, but follows references."""
+        for part in subschemas(schema):
+            if "$ref" not in part:
+                yield part
+            elif part["$ref"] not in seen:
+                seen.add(part["$ref"])
+                yield from self._parts(self.resolve_ref_schema(part), seen)
+
+    def _check_files(self, variants: list[Schema]) -> None:
+        """Checks that no other type of a union can pass for a file. Its sender could choose the file's path."""
+        for one, other in permutations(variants, 2):
+            is_alike = _is_any_json(other) or one.get("type") == other.get("type") == "array"
+            has_file = any(part.get(KIND) == "file" for part in self._parts(one, set()))
+            # Pydantic tries each type, and Flyte's `File` crashes on anything but an object.
+            if (is_alike and has_file) or one.get(KIND) == "file":
+                raise UnsupportedType(
+                    "Files can't be told apart from the other types in this union. Ask for a dataclass with an "
+                    "optional field for each."
+                )
 
     def str_schema(self, schema: Any) -> Schema:
         answer = super().str_schema(schema)
@@ -270,6 +299,11 @@ class AnswerSchema(GenerateJsonSchema):
         kept = {name: field for name, _, field in named_required_fields if not field.get("init_only")}
         aliases = {name: self._get_alias_name(field, name) for name, field in kept.items()}
         self._fields = Fields(aliases, has_more_input=len(kept) < len(named_required_fields))
+        if self._config.extra == "allow":
+            # Otherwise, an extra field could set a hidden one, or one with several names, without any check.
+            names = {each for name, _, field in named_required_fields for each in _names_of(name, field)}
+            if taken := sorted(names - answer["properties"].keys()):
+                answer["propertyNames"] = {"not": {"enum": taken}}
         return answer
 
     def _get_alias_name(self, field: Any, name: str) -> str:
@@ -279,6 +313,16 @@ class AnswerSchema(GenerateJsonSchema):
         if isinstance(alias, list) and not any(isinstance(path, list) and len(path) == 1 for path in alias):
             raise UnsupportedType(f"`{name}` has an `AliasPath`, which forms can't fill. Use a plain alias or none.")
         return super()._get_alias_name(field, name)
+
+
+def _names_of(name: str, field: Any) -> list[str]:
+    alias = field.get("validation_alias", name)
+    paths = alias if isinstance(alias, list) else [alias]
+    return [
+        name,
+        field.get("serialization_alias", name),
+        *(each[0] if isinstance(each, list) else each for each in paths),
+    ]
 
 
 def _has_hidden_rules(schema: Any, answer: Mapping[str, Any]) -> bool:
@@ -293,15 +337,17 @@ def _has_hidden_rules(schema: Any, answer: Mapping[str, Any]) -> bool:
         or _has_harmful_extras(metadata.get("pydantic_js_extra"))
         or callable(schema.get("discriminator"))
         or (schema["type"] == "dict" and not _keys_are_text(schema.get("keys_schema")))
-        # Python can't put lists and dicts into a set.
-        or (schema["type"] in ("set", "frozenset") and any(map(_is_any_json, subschemas(answer.get("items")))))
         # Whether a date is in the past depends on when you ask, so the workflow checks it last.
         or bool(schema.get("now_op"))
     )
 
 
 def _is_any_json(schema: Mapping[str, Any]) -> bool:
-    return not schema or "JsonValue" in schema.get("$ref", "")
+    return not schema.keys() & {"type", "anyOf", "oneOf", "enum", "const"}
+
+
+def _may_be_unhashable(schema: Mapping[str, Any]) -> bool:
+    return _is_any_json(schema) or schema.get("type") == "object" or ("items" in schema and "uniqueItems" not in schema)
 
 
 def _is_in_schema(function: Any, kind: str, answer: Mapping[str, Any]) -> bool:

@@ -26,10 +26,13 @@ from .validation import (
     check_count,
     check_limits,
     check_text,
+    count_parts,
+    count_values,
     describe,
     describe_kind,
     format_limits,
     join_words,
+    read_in_time,
     read_json,
 )
 
@@ -207,6 +210,9 @@ class FormatType(ParsedType):
     def matches(cls, node: Node) -> bool:
         return super().matches(node) and node.get("format") in cls.formats
 
+    def parse_text(self, text: str) -> JsonValue:
+        return read_in_time(super().parse_text, text)
+
 
 class DecimalType(FormatType):
     """Decimal numbers, never rounded."""
@@ -284,13 +290,15 @@ class UrlType(FormatType):
     input_type = "url"
     what = "a complete URL"
     advice = "Enter one like https://example.org."
+    pattern = re.compile(r".{1,100000}", re.DOTALL)  # A longer host name blocks all threads for seconds.
 
     @property
     def sample(self) -> JsonValue:
         return f"{self.node.get(SCHEMES, ['https'])[0]}://example.org/"
 
     def read(self, text: str) -> JsonValue:
-        address = SchemaValidator(core_schema.url_schema()).validate_python(text)
+        parse = SchemaValidator(core_schema.url_schema()).validate_python
+        address = parse(str(parse(text)))  # The workflow reads the normalized URL, which isn't always valid.
         schemes = self.node.get(SCHEMES, ())
         if schemes and address.scheme not in schemes:
             raise InvalidValue(f"The URL must start with {join_words([f'{each}://' for each in schemes])}.")
@@ -315,6 +323,8 @@ class EmailType(FormatType):
         from pydantic.networks import validate_email
 
         _, address = validate_email(text)
+        if address != text:
+            validate_email(address)  # The workflow reads this one.
         check_text(self.node, address)
         return address
 
@@ -377,6 +387,7 @@ class JsonType(TextType):
             raise InvalidValue("A text contains half of a surrogate pair, which isn't valid Unicode.") from None
         except ValueError:
             raise InvalidValue("A number is too large for JSON. The limit is 1.8e308.") from None
+        count_values(count_parts(content) - 1)
         if self.node.get("type") == "object":
             if not isinstance(content, dict):
                 raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")

@@ -149,7 +149,7 @@ def to_stable_json(value: Any, *, secrets: bool = False) -> Any:
     value = as_python(value)
     for registered in get_args(to_pydantic_type(type(value)))[1:]:
         value = registered.to_answer(value)
-    if hasattr(value, "get_secret_value"):
+    if hasattr(type(value), "get_secret_value"):
         return to_stable_json(value.get_secret_value(), secrets=True) if secrets else HIDDEN
     if isinstance(value, BaseModel):
         value = dict(BaseModel.__iter__(value))

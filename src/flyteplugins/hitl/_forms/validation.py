@@ -6,6 +6,7 @@ import json
 import operator
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -42,6 +43,21 @@ def count_parts(value: object) -> int:
         if isinstance(part, dict):
             parts.extend(part.values())
     return len(parts)
+
+
+MAX_PATH_BYTES = 32 * 1024 * 1024
+_SHORT_PATH_BYTES = 100
+
+
+def long_path_bytes(value: object, path_bytes: int = 0) -> int:
+    """Adds up the long paths of all parts of a JSON value. Pydantic copies the path into each of its errors."""
+    total = max(path_bytes - _SHORT_PATH_BYTES, 0)
+    if isinstance(value, dict):
+        for name, part in value.items():
+            total += long_path_bytes(part, path_bytes + len(name.encode(errors="replace")))
+    elif isinstance(value, list):
+        total += sum(long_path_bytes(part, path_bytes) for part in value)
+    return total
 
 
 def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
@@ -225,14 +241,16 @@ class Node:
         trail: All references followed so far.
         is_recursive: Whether one of them was followed twice, so the type is recursive.
         is_initial: Whether it parses a form's initial value, which may be incomplete.
+        recursive_types: The field types that all levels of a recursive value share.
     """
 
     schema: Mapping[str, Any]
     definitions: Mapping[str, Any] = field(repr=False)
     label: str = ""
-    trail: tuple[str, ...] = ()
+    trail: frozenset[str] = frozenset()
     is_recursive: bool = False
     is_initial: bool = False
+    recursive_types: dict[object, Any] = field(default_factory=dict, repr=False, compare=False)
 
     @classmethod
     def at_root(cls, schema: Mapping[str, Any], *, is_initial: bool = False) -> Node:
@@ -269,7 +287,7 @@ class Node:
             rest = {keyword: content for keyword, content in raw.items() if keyword != "$ref"}
             raw = {**self.definitions.get(reference.rpartition("/")[2], {}), **rest}
             is_recursive = is_recursive or reference in trail
-            trail = (*trail, reference)
+            trail |= {reference}
         return replace(
             self, schema=raw, label=label or str(raw.get("title", "")), trail=trail, is_recursive=is_recursive
         )
@@ -396,6 +414,10 @@ def _is_valid(validator: SchemaValidator, value: object) -> bool:
 _SECONDS = 0.5
 """CPU time for matching all of an answer's patterns for Python's `re`."""
 
+_MAX_FIELD_TYPES = 50_000
+_FORMAT_SECONDS = 4.0
+"""CPU time for reading all texts with a format. One crafted email address takes as long as fifty usual ones."""
+
 _CHILD = f"""
 import faulthandler, json, re, signal, sys
 faulthandler.dump_traceback_later({10 * _SECONDS}, exit=True)
@@ -415,6 +437,8 @@ class _Validation:
     def __init__(self) -> None:
         self.child: subprocess.Popen[str] | None = None
         self.values = 0
+        self.field_types = 0
+        self.format_seconds = 0.0
 
     def match(self, pattern: str, flags: int, text: str) -> bool:
         """Matches a pattern for Python's `re` in a child process, because a running match can't be interrupted."""
@@ -453,6 +477,34 @@ def validation_budget() -> Iterator[_Validation]:
         _current.reset(token)
         if validation.child is not None:
             validation.child.communicate()
+
+
+def read_in_time(read: Callable[[str], T], text: str) -> T:
+    """Reads a text with a format, unless those before it in the answer have taken too long."""
+    validation = _current.get()
+    if validation is None:
+        return read(text)
+    if validation.format_seconds > _FORMAT_SECONDS:
+        raise BodyTooLarge("Checking the values in this answer takes too long. Send fewer.")
+    began = time.thread_time()
+    try:
+        return read(text)
+    finally:
+        validation.format_seconds += time.thread_time() - began
+
+
+def extra_values(value: object) -> int:
+    """What to count for a large value that comes from the schema, such as a default. It costs its sender nothing."""
+    return count_parts(value) - 1 + len(json.dumps(value, ensure_ascii=False).encode(errors="replace")) // 32
+
+
+def count_field_type() -> None:
+    """Announces a new field type. Models that contain each other can be nested in millions of ways."""
+    validation = _current.get()
+    if validation is not None:
+        validation.field_types += 1
+        if validation.field_types > _MAX_FIELD_TYPES:
+            raise BodyTooLarge("The answer is nested in too many different ways. Send a simpler one.")
 
 
 def count_values(count: int) -> None:

@@ -211,7 +211,7 @@ class ToolCall:
         self._bound.arguments.update(answer["arguments"])
         if answer.get("remember"):
             await self._create(self._remembered_path(), Record(nonce=new_nonce()))
-        as_json: Any = await in_daemon_thread(self._spec.to_json, answer)
+        as_json: Any = await in_daemon_thread(partial(self._spec.to_json, answer, is_valid=True))
         edits = as_json["arguments"].items()
         return "person", {name: value for name, value in edits if answer["arguments"][name] != self._proposed[name]}
 

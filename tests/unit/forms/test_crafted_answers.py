@@ -1,0 +1,138 @@
+"""Answers that are crafted to cost much more than their size, or to fail in the workflow after they are accepted."""
+
+from __future__ import annotations
+
+import itertools
+from collections import namedtuple
+from decimal import Decimal
+from typing import Annotated, Any
+from uuid import UUID
+
+import pytest
+from flyte.io import File
+from pydantic import AnyUrl, BaseModel, EmailStr, Field, FilePath, JsonValue
+from pydantic.json_schema import SkipJsonSchema
+
+from flyteplugins.hitl._forms import validation
+from flyteplugins.hitl._forms.validation import InvalidValue
+from flyteplugins.hitl.errors import BodyTooLarge, UnsupportedType
+from tests.unit.answer_types import AnswerForm
+
+SAME_HASH = [number * (2**61 - 1) for number in range(100)]
+
+
+class Box(BaseModel, frozen=True):
+    content: Any
+
+
+class Letter(BaseModel):
+    text: str = "x" * 1000
+    lines: list[int] = [0] * 1000
+
+
+class Open(BaseModel, extra="allow", populate_by_name=True):
+    count: int = Field(alias="Count", default_factory=int)
+    is_admin: SkipJsonSchema[bool] = False
+
+
+class Tree(BaseModel):
+    left: Tree | None = None
+    right: Tree | None = None
+
+
+@pytest.mark.parametrize(
+    ("data_type", "value"),
+    [
+        (set[int], SAME_HASH),
+        (set[Decimal | None], SAME_HASH),
+        (set[frozenset[int]], [[each] for each in SAME_HASH]),
+        (set[tuple[int, ...]], list(map(list, itertools.product([-1, -2], repeat=7)))),
+        (set[Box], [{"content": each} for each in SAME_HASH]),
+        (dict[int, int], {str(each): 1 for each in SAME_HASH}),
+        (dict[UUID, int], {str(UUID(int=each)): 1 for each in SAME_HASH}),
+    ],
+)
+def test_values_with_the_same_hash_are_rejected(data_type: Any, value: object) -> None:
+    assert "same hash" in AnswerForm(data_type).errors(value)[""]
+
+
+@pytest.mark.parametrize(
+    ("data_type", "value"),
+    [
+        pytest.param(list[Letter], [{}] * 600, id="large defaults"),
+        pytest.param(list[tuple[Any]], [str([[0] * 90_000])] * 6, id="JSON in text"),
+    ],
+)
+def test_validation_stops_when_an_answer_grows_too_much(data_type: Any, value: object) -> None:
+    with pytest.raises(BodyTooLarge):
+        AnswerForm(data_type).parse_json(value)
+
+
+def test_slow_formats_have_a_time_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(validation, "_FORMAT_SECONDS", 0)
+    with pytest.raises(BodyTooLarge, match="too long"):
+        AnswerForm(list[EmailStr]).parse_json(["ada@example.org"] * 1000)
+
+
+def test_the_branches_of_a_tree_share_their_field_types(monkeypatch: pytest.MonkeyPatch) -> None:
+    tree: Any = None
+    for _ in range(7):
+        tree = {"left": tree, "right": tree}
+    monkeypatch.setattr(validation, "_MAX_FIELD_TYPES", 20)
+    assert AnswerForm(Tree).parse_json(tree) == tree
+    monkeypatch.setattr(validation, "_MAX_FIELD_TYPES", 2)
+    with pytest.raises(BodyTooLarge):
+        AnswerForm(Tree).parse_json(tree)
+
+
+def test_rows_cannot_repeat_a_long_description_without_limit() -> None:
+    form = AnswerForm(list[Annotated[int, Field(description="x" * 50_000)]])
+    with pytest.raises(BodyTooLarge):
+        form.field([("value", str(row)) for row in range(200)])
+
+
+@pytest.mark.parametrize(
+    ("data_type", "value"),
+    [
+        pytest.param(dict[str, list[int]], {"k" * 100_000: [1] * 400}, id="each error would copy the key"),
+        pytest.param(AnyUrl, "http://" + "".join(map(chr, range(0x4E00, 0x4E00 + 990))), id="invalid once normalized"),
+        pytest.param(set[Decimal | None], ["1", "1.0"], id="equal in Python"),
+        pytest.param(Open, {"count": "x"}, id="another name of a field"),
+        pytest.param(Open, {"is_admin": True}, id="a hidden field"),
+    ],
+)
+def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: object) -> None:
+    assert AnswerForm(data_type).errors(value)
+
+
+@pytest.mark.parametrize(
+    ("data_type", "value"),
+    [
+        (set[Box], [{"content": []}]),
+        (set[int | list[int]], [[1]]),
+        (list[FilePath], ["x" * 300]),
+    ],
+)
+def test_the_workflow_rejects_what_the_app_cannot_check(data_type: Any, value: object) -> None:
+    form = AnswerForm(data_type)
+    assert form.answer.needs_workflow
+    with pytest.raises(InvalidValue):
+        form.get(value)
+
+
+def test_an_edit_may_have_another_shape_than_the_initial_value() -> None:
+    point = namedtuple("point", "x y")
+    assert AnswerForm(tuple[int, ...]).answer.with_initial(point(1, 2)).from_json([1]) == (1,)
+    assert AnswerForm(Open | int).answer.with_initial(1).from_json({"get_secret_value": 1}).count == 0
+
+
+@pytest.mark.parametrize(
+    "data_type", [File | JsonValue, list[File] | list[dict[str, str]], File | list[File], File | str]
+)
+def test_unions_in_which_other_values_reach_a_file_are_not_supported(data_type: Any) -> None:
+    with pytest.raises(UnsupportedType, match="Files can't be told apart"):
+        AnswerForm(data_type)
+
+
+def test_text_can_take_the_place_of_a_list_of_files() -> None:
+    assert AnswerForm(list[File] | str | None).get("later") == "later"
