@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+import sys
 import webbrowser
 from urllib.parse import urlsplit
 
+import httpx
 import pytest
 
 from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
@@ -15,29 +17,43 @@ from flyteplugins.hitl.app import embedded
 from tests.support.stub_servers import endless_server
 
 
+def give_to_stranger(client: socket.socket, monkeypatch: pytest.MonkeyPatch) -> None:
+    if os.getuid() == 0:
+        os.fchown(client.fileno(), 65534, -1)
+    else:
+        monkeypatch.setattr(os, "getuid", lambda: 1)
+
+
 def test_only_the_start_of_an_endless_reply_is_read() -> None:
     with endless_server(b"HTTP/1.1 200 OK\r\n\r\n" + b"[" * 100_000) as address:
         assert asyncio.run(probe(address)).kind is ServerKind.OTHER
 
 
-def test_strangers_are_turned_away_without_reading_the_table_of_all_sockets(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_sockets(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     with embedded.listen(None) as listener:
-        if embedded._owner_of(listener.getsockname(), (embedded.LOOPBACK, 0)) is None:
+        if embedded._owner_of(listener.getsockname(), (embedded.LOOPBACK, 0), embedded._LISTENING) is None:
             pytest.skip("This kernel can't look up a single socket.")
 
     def connect(address: str) -> bool:
-        with socket.socket() as stranger:
-            if os.getuid() == 0:
-                os.fchown(stranger.fileno(), 65534, -1)
-            else:
-                monkeypatch.setattr(os, "getuid", lambda: 1)
+        with monkeypatch.context() as patched, socket.socket() as stranger:
+            give_to_stranger(stranger, patched)
             stranger.settimeout(30)
             stranger.connect((embedded.LOOPBACK, urlsplit(address).port))
             assert stranger.recv(1) == b""
-        return False
+        return httpx.get(address).is_redirect
 
     searches: list[object] = []
     monkeypatch.setattr(webbrowser, "open", connect)
     monkeypatch.setattr(embedded, "_is_own_connection", lambda *ends: searches.append(ends))
-    asyncio.run(embedded.open_link("http://127.0.0.1/"))
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
     assert not searches
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the address to other users.")
+def test_the_table_of_all_sockets_also_tells_them_apart(monkeypatch: pytest.MonkeyPatch) -> None:
+    with embedded.listen(None) as listener, socket.create_connection(listener.getsockname()) as client:
+        assert embedded._is_own_connection(client.getsockname(), listener.getsockname())
+        give_to_stranger(client, monkeypatch)
+        assert not embedded._is_own_connection(client.getsockname(), listener.getsockname())

@@ -25,7 +25,7 @@ from .._events.service import Service
 
 LOOPBACK = "127.0.0.1"
 
-_ESTABLISHED = "01"  # The state of an open connection. The kernel lists closed ones as root's.
+_ESTABLISHED, _LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
 _START_SECONDS = 60.0  # How long a browser has to start.
 _STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
@@ -89,16 +89,18 @@ async def open_link(url: str) -> bool:
 
     async def accept() -> None:
         server = listener.getsockname()
-        knows_owners = _owner_of(server, (LOOPBACK, 0)) is not None
+        knows_owners = _owner_of(server, (LOOPBACK, 0), _LISTENING) is not None
         # One at a time, so that other users can't use up the files of this process.
         while True:
             client, address = await loop.sock_accept(listener)
             with client:
-                # Quickly, because the browser may be behind thousands of connections from other users.
-                if knows_owners and _owner_of(address, server) not in (0, os.getuid()):
-                    await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
-                elif await in_thread(_is_own_connection, address, server):
+                if knows_owners:  # The browser may be behind thousands of connections from other users.
+                    is_own = _owner_of(address, server, _ESTABLISHED) in (0, os.getuid())
+                else:
+                    is_own = await in_thread(_is_own_connection, address, server)
+                if is_own:
                     tasks.append(asyncio.create_task(redirect(client.dup())))
+            await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
     with listen(None) as listener:
         listener.setblocking(False)
@@ -112,8 +114,8 @@ async def open_link(url: str) -> bool:
             await asyncio.wait(tasks)
 
 
-def _owner_of(local: tuple[str, int], remote: tuple[str, int]) -> int | None:
-    """The user of an open socket, or `None`. Unlike the kernel's tables, it takes microseconds, if it's supported."""
+def _owner_of(local: tuple[str, int], remote: tuple[str, int], state: int) -> int | None:
+    """The user of a socket in this state, or `None`. Much faster than the kernel's tables, but not always supported."""
     # See sock_diag(7) for `nlmsghdr`, `inet_diag_req_v2` and `inet_diag_msg`.
     ends = struct.pack("!HH16s16s", local[1], remote[1], socket.inet_aton(local[0]), socket.inet_aton(remote[0]))
     query = struct.pack("=IHH8xBB2xi36s4xq", 72, _SOCK_DIAG, 1, socket.AF_INET, socket.IPPROTO_TCP, -1, ends, -1)
@@ -123,8 +125,8 @@ def _owner_of(local: tuple[str, int], remote: tuple[str, int]) -> int | None:
             socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_DIAG) as kernel,
         ):
             kernel.send(query)
-            kind, user, inode = struct.unpack_from("=4xH74xII", kernel.recv(4096, socket.MSG_DONTWAIT))
-            return int(user) if kind == _SOCK_DIAG and inode else None
+            kind, found, user = struct.unpack_from("=4xH11xB62xI", kernel.recv(4096, socket.MSG_DONTWAIT))
+            return int(user) if (kind, found) == (_SOCK_DIAG, state) else None
     return None
 
 
@@ -142,7 +144,7 @@ def _is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool
                 _, local, remote, state, _, _, _, user, *_ = line.split()
                 if local.endswith(source) and remote.endswith(target):
                     # Root can read everything anyway, and forwards the browser's connections on WSL.
-                    return state == _ESTABLISHED and int(user) in (0, os.getuid())
+                    return int(state, 16) == _ESTABLISHED and int(user) in (0, os.getuid())
     return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
 
 
