@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections import namedtuple
+from datetime import timedelta
 from decimal import Decimal
 from typing import Annotated, Any
 from uuid import UUID
@@ -110,6 +111,7 @@ def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: ob
     [
         (set[Box], [{"content": []}]),
         (set[int | list[int]], [[1]]),
+        (timedelta | int, -86_399_999_913_601),
         (list[FilePath], ["x" * 300]),
     ],
 )

@@ -163,6 +163,8 @@ class AnswerSchema(GenerateJsonSchema):
                 variants = [self.resolve_ref_schema(each) for each in union.get("anyOf", ())]
                 _check_union(variants)
                 self._check_files(variants)
+                # Pydantic also tries to read the other types as durations, and gives up if one is too long.
+                self.needs_workflow |= any(each.get("format") == "duration" for each in self._parts(union, set()))
             # Python can't put lists and dicts into a set, and classes decide which of their objects are equal.
             parts = (part for items in self._set_items for part in self._parts(items, set()))
             self.needs_workflow |= any(map(_may_be_unhashable, parts))
