@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import re
 import resource
 import select
@@ -563,6 +564,71 @@ def test_hidden_credentials_do_not_get_a_second_turn(broken: FaultySite) -> None
         assert site.client.post("/submit/json", content=padding).status_code == 400
         assert not select.select([sent], [], [], 0)[0]
         broken.proxy.clear()
+
+
+@pytest.mark.parametrize("call", ["ready", "download", "names"])
+def test_one_client_only_starts_a_few_reads_at_once(broken: FaultySite, call: str) -> None:
+    """In a local store, each read takes a thread."""
+    site, link = broken.site, broken.site.ask(list[File])
+    address, access = f"/upload/{link.request_id}", urlencode({"request_id": link.request_id, "token": link.token})
+    upload = site.client.post(f"{address}?{access}", content=bytes(300_000)).json()["upload"]
+    body = access + f"&value={upload}" * 40
+    form = f"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+    sent, path = {
+        "ready": (["GET /ready HTTP/1.1\r\n\r\n"] * 40, "signing.json"),
+        "download": ([f"GET {address}/{upload}?{access} HTTP/1.1\r\n\r\n"] * 40, upload),
+        "names": ([f"POST /edit HTTP/1.1\r\n{form}"], upload),
+    }[call]
+    broken.proxy.fail(matching("GET", path), Fault.delay(60), ALWAYS)
+    seen = len(broken.proxy.requests)
+    with ExitStack() as stack:
+        for each in sent:
+            stack.enter_context(begun(site, each.encode()))
+        while not any(path in each for _, each in broken.proxy.requests[seen:]):
+            time.sleep(0.01)
+        assert site.client.get(f"/status/{link.request_id}?{access}").status_code == 200
+        assert sum(path in each for _, each in broken.proxy.requests[seen:]) <= 16
+        broken.proxy.clear()
+
+
+@pytest.mark.parametrize(
+    ("options", "parameters"), [("; a=" + "b" * 3_000, ""), ("", ";a" * 2_000)], ids=["of the form", "of its fields"]
+)
+def test_headers_that_are_slow_to_parse_are_rejected(site: Site, options: str, parameters: str) -> None:
+    body = f'--b\r\nContent-Disposition: form-data; name="value"{parameters}\r\n\r\n\r\n' * 50 + "--b--\r\n"
+    headers = {"Content-Type": f"multipart/form-data; boundary=b{options}"}
+    assert site.client.post("/submit", content=body, headers=headers).status_code == 400
+
+
+def test_bad_requests_are_not_logged(site: Site) -> None:
+    before = site.log.read_text()
+    with begun(site, b"\0\r\n\r\n") as client:
+        assert client.recv(12) == b"HTTP/1.1 400"
+    site.client.post("/submit", content="--b\r\n\0", headers={"Content-Type": "multipart/form-data; boundary=b"})
+    assert "WARNING" not in site.log.read_text().removeprefix(before)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="limits the files of another process")
+def test_form_cannot_open_most_of_the_files_that_the_app_may_have(site: Site) -> None:
+    link = site.ask(list[File])
+    access = {"request_id": link.request_id, "token": link.token}
+    _, most = before = resource.prlimit(site.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(site.pid, resource.RLIMIT_NOFILE, (256, most))
+    try:
+        assert site.client.post("/submit", params=access, data=access, files=[("value", b"x")] * 65).status_code == 400
+    finally:
+        resource.prlimit(site.pid, resource.RLIMIT_NOFILE, before)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="has no inodes")
+def test_one_question_cannot_use_up_the_inodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    blocks, inodes = 10**9, 100
+    disk = os.statvfs_result((4096, 4096, blocks, blocks, blocks, inodes, inodes, inodes, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: disk)
+    with local_app(str(tmp_path / "store")) as app:
+        link = app.ask(File)
+        address = f"{app.endpoint}/upload/{link.request_id}?token={link.token}"
+        assert [httpx.post(address, content=bytes(size), timeout=60).status_code for size in (5 * MB, 0)] == [201, 429]
 
 
 def begun_form(site: Site, link: Question) -> socket.socket:

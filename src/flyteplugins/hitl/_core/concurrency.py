@@ -93,7 +93,8 @@ def _cancel_tasks_and_close(loop: asyncio.AbstractEventLoop, seconds: float | No
 @functools.cache
 def _thread_pool(process: int) -> ThreadPoolExecutor:
     """Not the loop's default pool, which the author may have filled with blocking calls that wait for us."""
-    return ThreadPoolExecutor(thread_name_prefix=f"flyteplugins-hitl-pool-{process}")
+    # The default is up to 32 threads, even in a small container, and each has its own stack and heap.
+    return ThreadPoolExecutor(8, thread_name_prefix=f"flyteplugins-hitl-pool-{process}")
 
 
 async def in_thread(work: Callable[..., T], *arguments: Any) -> T:

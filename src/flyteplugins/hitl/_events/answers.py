@@ -15,7 +15,7 @@ from typing import Any, Literal
 
 from pydantic import JsonValue, ValidationError
 
-from .._core.concurrency import in_daemon_thread, jitter
+from .._core.concurrency import in_daemon_thread, in_thread, jitter
 from .._core.types import Channel
 from .._forms.field_type import FormEntries
 from .._forms.form import Form
@@ -62,13 +62,14 @@ _CLOSED_BECAUSE = {
 }
 
 
-def closed_error(request: Request, outcome: Response) -> RequestClosed:
+async def closed_error(request: Request, outcome: Response) -> RequestClosed:
     """The error for an answer to a question that has another outcome."""
     by = f" by {outcome.responder}" if outcome.responder else ""
     reason = _CLOSED_BECAUSE[outcome.status].format(by=by)
     if outcome.channel is Channel.RUN_ENDED:
         reason = "The run has ended, so nothing is waiting for an answer."
-    return _error_with_outcome(request, outcome, f"Your answer to “{request.question.name}” came too late. {reason}")
+    detail = f"Your answer to “{request.question.name}” came too late. {reason}"
+    return await in_thread(_error_with_outcome, request, outcome, detail)
 
 
 def cannot_cancel_error(request: Request, outcome: Response) -> RequestClosed:
@@ -305,7 +306,7 @@ class PendingAnswers:
         if not earlier:
             await self._store.backend.check_room(self._folder)
         answer, _ = await self._store.create(self._answer_path(response), response)
-        if not is_resend(self._request.question, answer, response):
+        if not await in_thread(is_resend, self._request.question, answer, response):
             raise reused_key_error()
         if earlier:
             check = await self.check(earlier[0])

@@ -292,21 +292,21 @@ class Service:
         if request.question.is_validated or request.process is not None or request.is_past_deadline(now):
             outcome = await self.settle(request)
         if outcome is not None and not submission.produced(outcome):
-            raise closed_error(request, outcome)
+            raise await closed_error(request, outcome)
         try:
             response = await self._validate(request, submission, now)
         except InvalidAnswer:
             # If the question is closed, correcting the answer would not help.
             outcome = outcome or await self.settle(request)
             if outcome is not None:
-                raise closed_error(request, outcome) from None
+                raise await closed_error(request, outcome) from None
             raise
         if outcome is None and request.question.is_validated:
             return await self._queue_for_validation(request, response)
         if outcome is None:
             outcome = await self._decide(request, response)
-        if outcome is not response and not is_resend(request.question, outcome, response):
-            raise closed_error(request, outcome)
+        if outcome is not response and not await in_thread(is_resend, request.question, outcome, response):
+            raise await closed_error(request, outcome)
         return outcome
 
     async def _validate(self, request: Request, submission: Submission, now: datetime) -> Response:
@@ -327,7 +327,7 @@ class Service:
         check = await self.pending_answers(request).add(response, is_in_time=is_in_time)
         if check is None:
             outcome = await self.settle(request)
-            raise deadline_error() if outcome is None else closed_error(request, outcome)
+            raise deadline_error() if outcome is None else await closed_error(request, outcome)
         for listener in self.answer_listeners:
             listener(request.request_id)
         await self.ring(request.request_id)
@@ -336,7 +336,7 @@ class Service:
     async def check_open(self, request: Request) -> None:
         outcome = await self.settle(request)
         if outcome is not None:
-            raise closed_error(request, outcome)
+            raise await closed_error(request, outcome)
         if request.is_past_deadline(await self.now()):
             raise deadline_error()
 

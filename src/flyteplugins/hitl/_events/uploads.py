@@ -115,7 +115,7 @@ class Uploads:
         errors = list(islice((each for field in fields for each in _errors(field, found)), MAX_PROBLEMS))
         if errors:
             raise InvalidAnswer(*errors)
-        return form.transform(value, {"file": lambda leaf: _description(found[_id_of(leaf)])})
+        return await in_thread(form.transform, value, {"file": lambda leaf: _description(found[_id_of(leaf)])})
 
     async def _find(self, request_id: str, ids: Sequence[str]) -> dict[str, UploadRecord]:
         """Reads the uploads with these IDs. Missing ones are left out."""
@@ -242,6 +242,7 @@ async def _in_parts(chunks: AsyncIterable[bytes], request_id: str, store: Store)
             await store.backend.check_room(f"uploads/{request_id}")
             if part.tell():
                 yield await in_thread(_take_all, part)
+                yield b""  # Otherwise, the store keeps the part in memory until it's done.
 
 
 def _take_all(file: SpooledTemporaryFile[bytes]) -> bytes:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 
 import obstore
 
-from .._core.concurrency import in_daemon_thread, in_thread
+from .._core.concurrency import Slots, in_daemon_thread, in_thread
 from ..errors import DamagedRecord
 from .objects import ERRORS, LocalFolder
 from .store import Store
@@ -21,7 +21,9 @@ PART_BYTES = 8 * 1024 * 1024
 """The part size for uploads. S3 allows 10,000 parts per object, or 80 GB."""
 
 _PARTS_AT_ONCE = 3
-_LOCAL_PART_BYTES = 1024 * 1024
+
+_write_slots = Slots(4)
+"""Limits the threads that write uploads to a local store. Folders take turns."""
 
 
 class ChangedWhileRead(Exception):
@@ -129,18 +131,17 @@ class LargeObjects:
 
 
 async def _write(folder: LocalFolder, path: str, chunks: AsyncIterable[bytes]) -> None:
+    async def in_turn(work: Callable[[], None]) -> None:
+        async with _write_slots.acquire((folder.root / path).parent):
+            await in_daemon_thread(work)
+
     file = folder.new_file(path)
     try:
-        part = bytearray()
         async for chunk in chunks:
-            part += chunk
-            if len(part) >= _LOCAL_PART_BYTES:
-                await in_daemon_thread(file.write, bytes(part))
-                part.clear()
-        await in_daemon_thread(file.write, bytes(part))
-        await in_daemon_thread(partial(folder.publish, file, path, overwrite=True))
+            await in_turn(partial(file.write, chunk))
+        await in_turn(partial(folder.publish, file, path, overwrite=True))
     finally:
-        await in_daemon_thread(file.remove)
+        await in_turn(file.remove)
 
 
 async def _read_in_threads(chunks: Iterable[bytes]) -> AsyncIterator[bytes]:

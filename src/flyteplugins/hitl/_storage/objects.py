@@ -34,7 +34,7 @@ from obstore.exceptions import (
 )
 from obstore.store import HTTPStore, LocalStore, MemoryStore, from_url
 
-from .._core.concurrency import check_obstore, in_daemon_thread, jitter, with_timeout
+from .._core.concurrency import Slots, check_obstore, in_daemon_thread, jitter, with_timeout
 from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable, TooManyRequests
 
 if TYPE_CHECKING:
@@ -170,7 +170,7 @@ class Backend:
         content = await self.retry(read, "read", path)
         if self.folder is None:
             return content
-        if content is None and await in_daemon_thread(self.folder.is_folder, path):
+        if content is None and await self.folder.is_folder(path):
             raise DamagedRecord(
                 f"{self.display_path(path)} is a folder, but should be a file. "
                 "Move it elsewhere to continue without it."
@@ -526,6 +526,7 @@ _NO_FOLDER_SYNC = (errno.EACCES, errno.EINVAL, errno.EBADF)
 """Errors from systems that can't sync a folder, such as Windows, and from parents that others own."""
 
 _LOW_DISK_BYTES = 1024 * 1024 * 1024
+_MAX_WRITE_BYTES = 16 * 1024 * 1024  # After a check: the largest decisions, and their snapshot.
 _MIN_SHARE_BYTES = 4 * 1024 * 1024
 _MIN_FILE_BYTES = 16 * 1024  # Even empty files take up space: ext4 has one inode for this many bytes.
 
@@ -544,6 +545,7 @@ class LocalFolder:
         self._oldest_parent = root.parent
         self._synced_folders: set[Path] = set()
         self._unsynced_names: set[str] = set()
+        self._lookups = Slots(2)  # Each needs a thread, and one answer can name a thousand missing files.
 
     def make(self) -> None:
         """Creates the folder if it is missing. Only its owner can read it, because it holds the signing key."""
@@ -613,7 +615,9 @@ class LocalFolder:
 
     def is_over_share(self, path: str) -> bool:
         """Whether the disk is almost full, and a folder takes up more space than is left."""
-        used, free = 0, shutil.disk_usage(self.root).free
+        used, free = 0, shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
+        if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files:  # Not all disks limit their files.
+            free = min(free, disk.f_favail * _MIN_FILE_BYTES)
         for file in (self.root / path).rglob("*") if free < _LOW_DISK_BYTES else ():
             with contextlib.suppress(FileNotFoundError):  # A temporary file.
                 used += max(file.stat().st_size, _MIN_FILE_BYTES)
@@ -621,8 +625,9 @@ class LocalFolder:
                 return True
         return False
 
-    def is_folder(self, path: str) -> bool:
-        return (self.root / path).is_dir()
+    async def is_folder(self, path: str) -> bool:
+        async with self._lookups.acquire():
+            return await in_daemon_thread((self.root / path).is_dir)
 
     def _sync_names(self, folder: Path) -> None:
         """Makes the names in a folder durable, and on first use also syncs its parents."""

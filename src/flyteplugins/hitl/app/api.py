@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 
-from .._core.concurrency import in_thread, with_timeout
+from .._core.concurrency import Once, in_thread, with_timeout
 from .._core.types import Channel, Status
 from .._core.version import __version__
 from .._events.answers import Check, CheckState, Submission
@@ -203,10 +203,17 @@ async def health(http_request: HttpRequest) -> Health:
 async def ready(http_request: HttpRequest) -> Ready:
     """Reads from the store each time, and writes to it once a minute. Don't restart the app when this fails."""
     admit(http_request, "readiness checks")
-    service = state_of(http_request).service
-    links = await service.reload_links()
-    await service.store.check_writable(max_age_seconds=60)
-    return Ready(store=links.store_id())
+    state = state_of(http_request)
+
+    async def check() -> str:
+        try:
+            links = await state.service.reload_links()
+            await state.service.store.check_writable(max_age_seconds=60)
+            return links.store_id()
+        finally:
+            state.limits.readiness = Once()
+
+    return Ready(store=await state.limits.readiness.get(check))
 
 
 @router.get("/form/{request_id}/state", include_in_schema=False)

@@ -163,7 +163,8 @@ class BufferingMiddleware:
             body = message.get("body", b"")
             if message.get("more_body"):
                 await flush()
-                await send(message)
+                for start in range(0, len(body), _PIECE_BYTES):
+                    await send({**message, "body": body[start : start + _PIECE_BYTES]})
             elif len(body) <= _PIECE_BYTES:
                 held.append(message)
             elif (long_body := await self._keep(connection, body)) is None:

@@ -38,7 +38,18 @@ from ..errors import (
     TooManyRequests,
     UploadTooLarge,
 )
-from .state import ANYONE, Number, admit, owner_of, read_request, reserve_disk, state_of, take_turn, turn
+from .state import (
+    ANYONE,
+    Number,
+    admit,
+    max_connections,
+    owner_of,
+    read_request,
+    reserve_disk,
+    state_of,
+    take_turn,
+    turn,
+)
 
 
 class Access(BaseModel):
@@ -212,8 +223,9 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 
     If the form has files, this keeps what it has read as a `FormAttempt`, so that an error page can return it.
     """
-    media_type = http_request.headers.get("content-type", "").partition(";")[0].strip().lower()
-    if media_type not in ("application/x-www-form-urlencoded", "multipart/form-data"):
+    media_type, _, options = http_request.headers.get("content-type", "").partition(";")
+    media_type = media_type.strip().lower()
+    if media_type not in ("application/x-www-form-urlencoded", "multipart/form-data") or len(options) > _TINY_BYTES:
         raise MalformedBody("The body isn't a form. Use the form on the page, or POST JSON to /submit/json.")
     query = http_request.query_params
     if media_type == "multipart/form-data" and "request_id" in query:
@@ -355,6 +367,8 @@ def _validate(kind: type[BodyT], fields: dict[str, Any]) -> BodyT:
 _MARKER = "secret"  # The form field that lists the names of secret fields.
 _MAX_ERRORS = 10
 _MAX_FIELDS = MAX_FORM_FIELDS + len(ReviewForm.text_fields())  # With the token, the comment and so on.
+_MAX_HEADER_BYTES = 4 * 1024 * 1024  # Of all parts together.
+_PARAMETER_BYTES = 50  # What each parameter of a header counts as, because they are slow to parse.
 _CHUNK_BYTES = 256 * 1024
 _PARSE_BYTES = 16 * 1024  # Starlette parses on the event loop, which takes up to 10 ms for this much.
 
@@ -414,7 +428,16 @@ class _Parser(MultiPartParser):
     spool_max_size = 64 * 1024
 
     _text_bytes = 0
+    _header_bytes = 0
     _has_ended = False
+
+    def on_header_end(self) -> None:
+        header = self._current_partial_header_name + self._current_partial_header_value
+        self._header_bytes += len(header) + _PARAMETER_BYTES * header.count(b";")
+        if self._header_bytes > _MAX_HEADER_BYTES:
+            raise MultiPartException("The names of its fields are too long")
+        self._charset = "utf-8"  # Older versions of Starlette let clients choose a slow one, such as Punycode.
+        super().on_header_end()
 
     def on_part_data(self, data: bytes, start: int, end: int) -> None:
         if self._current_part.file is None:
@@ -462,7 +485,7 @@ async def _parse_multipart(
 
 # Forms with files
 
-_MAX_FILES = 200
+_MAX_FILES = 200  # They are all open at once.
 
 
 async def _read_form_with_files(
@@ -474,7 +497,7 @@ async def _read_form_with_files(
         # Until the reply is sent, because parsed forms must not pile up in memory.
         await take_turn(http_request, limits.file_forms)
     async with _spool_body(http_request, max_upload_bytes) as content, turn(http_request, limits.parsed_file_forms):
-        pairs, files = await _parse_multipart(http_request, content, _MAX_FILES)
+        pairs, files = await _parse_multipart(http_request, content, min(_MAX_FILES, max_connections()))
         try:
             body: FormT = await in_thread(_form_body, kind, pairs)
             if body.request_id != request.request_id:
@@ -509,7 +532,7 @@ async def _store_files(http_request: HttpRequest, request: Request, body: FormBo
 
 
 async def _store_file(http_request: HttpRequest, request: Request, name: str, file: UploadFile) -> str:
-    state, field = state_of(http_request), file_field(request.question, name)
+    state, field = state_of(http_request), await in_thread(file_field, request.question, name)
     if field is None:
         raise InvalidAnswer(FieldError(field=name, reason="This field doesn't accept a file."))
 

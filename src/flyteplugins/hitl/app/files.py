@@ -24,7 +24,7 @@ from starlette.responses import StreamingResponse
 from .._content.markdown import render_markdown
 from .._core.concurrency import in_thread
 from .._events.links import Credentials, derive_key
-from .._events.uploads import UNKNOWN_TYPE, check_size, file_field, peek, safe_name
+from .._events.uploads import UNKNOWN_TYPE, check_size, file_field, safe_name
 from .._storage.blobs import PART_BYTES, Blobs
 from .._storage.records import Attachment, Request, StoredFile
 from ..errors import AttachmentNotFound, FieldError, InvalidAnswer, StoreError
@@ -274,9 +274,19 @@ async def _download(
     """Reads the first chunk while the app can still reply with an error. A page may load several files at once."""
     if connection.scope.get(HEAD_ONLY):
         return HttpResponse(None, status, headers)
-    async with turn(connection, state_of(connection).limits.downloads, number % _READS_AT_ONCE):
-        _, chunks = await peek(chunks)
-    return StreamingResponse(chunks, status, headers)
+    remaining = aiter(chunks)
+
+    async def read() -> bytes:
+        # Each read takes a thread, or a connection to the store.
+        async with turn(connection, state_of(connection).limits.downloads, number % _READS_AT_ONCE):
+            return await anext(remaining, b"")
+
+    async def content(chunk: bytes) -> AsyncIterator[bytes]:
+        while chunk:
+            yield chunk
+            chunk = await read()
+
+    return StreamingResponse(content(await read()), status, headers)
 
 
 def _stored_file(request: Request, number: int | None, file: int | None) -> StoredFile:
@@ -348,8 +358,8 @@ async def upload(
     check = await http_request.scope[EXIT_STACK].enter_async_context(AsyncExitStack())
     await check.enter_async_context(turn(http_request, state.limits.reads))
     await state.service.check_open(request)
+    found = await in_thread(file_field, request.question, field)
     await check.aclose()
-    found = file_field(request.question, field)
     if found is None:
         reason = "The question has no such field for a file. Send `value`, or a name such as `value.scan`."
         raise InvalidAnswer(FieldError(field="field", reason=reason))
@@ -378,7 +388,8 @@ async def upload(
 async def download(http_request: HttpRequest, request: RequestByTokenOrPath, upload_id: str) -> HttpResponse:
     """Sends an uploaded file as a download, so that no browser opens or runs it."""
     uploads = state_of(http_request).service.uploads
-    record = await uploads.read(request.request_id, upload_id)
+    async with turn(http_request, state_of(http_request).limits.downloads):
+        record = await uploads.read(request.request_id, upload_id)
     headers = {
         "Content-Disposition": f"attachment; filename*=UTF-8''{quote(record.name, safe='')}",
         "Content-Length": str(record.size),

@@ -75,7 +75,7 @@ async def form(
         sent = await in_thread(Form(request.question.answer_schema).text, own.response.value)
         error = " ".join(["The workflow rejected it.", *(error.reason for error in own.errors)])
         if response is not None and own.is_open:
-            error = closed_error(request, response).detail
+            error = (await closed_error(request, response)).detail
     decisions = await submitted_decisions(http_request, request, response, page)
     return await outcome_page(http_request, request, response, error=error, sent=sent, decisions=decisions)
 

@@ -128,10 +128,12 @@ class ErrorsMiddleware:
             await self._app(scope, receive, send_and_note)
         except asyncio.CancelledError:
             pass  # The server is shutting down, and logs how many requests it cancels.
+        except ClientDisconnect:
+            pass
         except Exception as error:
             if has_begun:
                 _log(scope, error)
-            elif not isinstance(error, ClientDisconnect):
+            else:
                 response = await _reply(HttpRequest(scope, receive), error)
                 await response(scope, receive, send)
         finally:
@@ -205,7 +207,9 @@ def _problem(error: HitlError) -> dict[str, Any]:
     if isinstance(error, InvalidAnswer):
         problem["errors"] = [asdict(each) for each in error.errors]
     if isinstance(error, RequestClosed) and error.response is not None:
-        problem["outcome"] = Outcome.model_validate(error.response, from_attributes=True).model_dump(mode="json")
+        outcome = Outcome.model_validate(error.response, from_attributes=True)
+        # The value is JSON already, and a copy may take 50 MB.
+        problem["outcome"] = {**outcome.model_dump(mode="json", exclude={"value"}), "value": outcome.value}
     return problem
 
 

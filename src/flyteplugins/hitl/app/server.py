@@ -16,6 +16,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -38,7 +39,7 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import max_connections
+from .state import Limits, max_connections
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -56,7 +57,8 @@ _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
 
 _GARBAGE_BYTES = 32 * 1024 * 1024
-_M_MMAP_THRESHOLD = -3  # From glibc's `malloc.h`.
+_LARGE_BLOCK_BYTES = 1024 * 1024
+_M_MMAP_THRESHOLD, _M_ARENA_MAX = -3, -8  # From glibc's `malloc.h`.
 
 
 class Connection(HttpToolsProtocol):
@@ -170,6 +172,8 @@ def _warn_of_many_connections() -> None:
 
 
 class _Server(uvicorn.Server):
+    _log_level = logging.NOTSET
+
     def __init__(self, app: ASGIApp) -> None:
         config = uvicorn.Config(
             app,
@@ -187,12 +191,40 @@ class _Server(uvicorn.Server):
             backlog=max_connections() // 16,
         )
         super().__init__(config)
+        self._memory, self._replies = _memory_bytes(), 0  # At the last tick.
+        self._growth = 0  # Of the memory during requests, since the last garbage collection.
+
+    async def serve(self, sockets: list[socket.socket] | None = None) -> None:
+        thread = threading.get_ident()
+
+        def is_relevant(record: logging.LogRecord) -> bool:
+            # Warnings are about bad requests, so anyone could flood the log with them.
+            is_noise = record.levelno == logging.WARNING or record.levelno < self._log_level
+            return record.thread != thread or not is_noise
+
+        with ExitStack() as filters:
+            for log in map(logging.getLogger, ("uvicorn.error", "python_multipart.multipart")):
+                log.addFilter(is_relevant)
+                filters.callback(log.removeFilter, is_relevant)
+            await super().serve(sockets)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets)
         for listener in sockets or ():
             listener.listen(socket.SOMAXCONN)  # asyncio has also made `backlog` the length of the kernel's queue.
         self._loading = asyncio.create_task(in_thread(load_templates))
+
+    async def on_tick(self, counter: int) -> bool:
+        memory, replies = _memory_bytes(), self.server_state.total_requests
+        # Without requests, it's the script around the app that needs more memory.
+        if self.server_state.tasks or replies > self._replies or memory < self._memory:
+            self._growth = max(0, self._growth + memory - self._memory)
+        # Jinja leaves the values of a page in reference cycles. Python collects those by their number, not their size.
+        if self._growth > _GARBAGE_BYTES:
+            gc.collect()
+            memory, self._growth = _memory_bytes(), 0
+        self._memory, self._replies = memory, replies
+        return await super().on_tick(counter)
 
 
 class _StandaloneServer(_Server):
@@ -201,12 +233,12 @@ class _StandaloneServer(_Server):
     def __init__(self, app: ASGIApp, service: Service | None = None) -> None:
         super().__init__(app)
         self._service = service
-        self._least_memory = _memory_bytes()  # Since the last garbage collection.
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
-            # Otherwise, glibc keeps large freed blocks for each thread, which doubles the app's memory.
-            libc.mallopt(_M_MMAP_THRESHOLD, 1024 * 1024)
+        # Otherwise, glibc keeps freed blocks for each thread, which doubles the app's memory.
+        _set_malloc_option(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
+        _set_malloc_option(_M_ARENA_MAX, 1)
+        threading.stack_size(4 * 1024 * 1024)  # Half the default. Python 3.13 needs 3 MB for deeply nested JSON.
         # After each system call, the event loop waits this long for a busy thread. The default is 5 ms.
         sys.setswitchinterval(0.0005)
         # Otherwise, collections take most of the time of parsing JSON, which blocks all threads.
@@ -216,14 +248,6 @@ class _StandaloneServer(_Server):
         if self._service is not None:
             self._check = asyncio.create_task(self._check_store(self._service))
 
-    async def on_tick(self, counter: int) -> bool:
-        # Jinja leaves the values of a page in reference cycles. Python collects those by their number, not their size.
-        if (memory := _memory_bytes()) > self._least_memory + _GARBAGE_BYTES:
-            gc.collect()
-            self._least_memory = _memory_bytes()
-        self._least_memory = min(self._least_memory, memory)
-        return await super().on_tick(counter)
-
     async def _check_store(self, service: Service) -> None:
         """Logs whether the store works, so that operators notice problems before users do."""
         try:
@@ -232,6 +256,12 @@ class _StandaloneServer(_Server):
             logger.error("%s The app keeps running and tries again with each request.", error)
         else:
             logger.info("The app shows the questions in %s.", service.store.url)
+
+
+@cache
+def _set_malloc_option(option: int, value: int) -> None:
+    if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
+        libc.mallopt(option, value)
 
 
 def _memory_bytes() -> int:
@@ -249,15 +279,21 @@ class EmbeddedServer(_Server):
         is_stopped: Stops the server, after everyone whose answer was accepted has seen the page that says so.
     """
 
+    _log_level = logging.ERROR  # The script's log doesn't need to say that this server starts and stops.
+
     def __init__(self, service: Service, settings: Settings, is_stopped: threading.Event) -> None:
         # Nobody signs in here, so a header with a name would come from the client itself.
         app = create_app(service, settings=replace(settings, identity_header=None))
         super().__init__(app)
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
+        self._limits: Limits = app.state.hitl.limits
         self._is_stopped = is_stopped
         self._stop_at = math.inf
 
     async def on_tick(self, counter: int) -> bool:
+        # This affects the whole script, so wait until the app has to handle megabytes.
+        if any(size > _LARGE_BLOCK_BYTES for _, size in self._limits.disk.values()):
+            _set_malloc_option(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
         if self._is_stopped.is_set():
             # A request that is still running may be the answer that ended the script.
             if self.server_state.tasks:
@@ -268,18 +304,7 @@ class EmbeddedServer(_Server):
         return await super().on_tick(counter)
 
     def run(self, sockets: list[socket.socket] | None = None) -> None:
-        thread = threading.get_ident()
-
-        def is_relevant(record: logging.LogRecord) -> bool:
-            # The script's log doesn't need to say that this server starts and stops, or that it got a bad request.
-            return record.thread != thread or record.levelno > logging.WARNING
-
-        log = logging.getLogger("uvicorn.error")
-        log.addFilter(is_relevant)
-        try:
-            run_sync(self.serve(sockets=sockets))
-        finally:
-            log.removeFilter(is_relevant)
+        run_sync(self.serve(sockets=sockets))
 
 
 def serve(

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import secrets
 import shutil
 import tempfile
+import time
 from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -16,7 +18,7 @@ from fastapi import Depends, Query
 from pydantic import BeforeValidator, WithJsonSchema
 from starlette.requests import ClientDisconnect, HTTPConnection
 
-from .._core.concurrency import Slots, in_thread
+from .._core.concurrency import Once, Slots, in_thread
 from .._core.settings import Settings
 from .._events.links import Credentials, derive_key, is_derived_key, proof_key
 from .._events.service import Service
@@ -33,6 +35,10 @@ _MIN_REQUESTS = 6  # What each owner may have, however busy the app is. A browse
 
 _MIN_DISK_BYTES = 16 * 1024 * 1024  # What each owner may use, however full the disk is.
 _DISK_BYTES = 1024 * 1024 * 1024  # For all requests together, plus room for forms with files.
+
+_DEBT_FACTOR = 3  # So a busy owner gets about a third of the time.
+_FREE_DEBT_SECONDS = 6.0  # Three seconds of work without a break.
+_MAX_PAUSE_SECONDS = 5.0
 
 ANYONE = "anyone"
 """The owner of all requests without valid credentials."""
@@ -66,8 +72,25 @@ class Limits:
         self.large_bodies = Slots(1)  # Each takes up to five seconds and 100 MB.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
         self.listings = Slots(2)  # Each may have a stored answer in memory, too.
-        self.downloads = Slots(16)  # Until the store has sent the first bytes.
+        self.downloads = Slots(16)  # Each reads one chunk.
         self.parsed_file_forms = Slots(2)  # Each is split into as many temporary files as it contains.
+        self.readiness: Once[str] = Once()  # Anyone can ask for this check, so simultaneous callers share one.
+        self._debts: dict[str, float] = {}  # When each owner will have paid off the CPU time of its turns.
+
+    def charge(self, owner: str, seconds: float) -> None:
+        """Records CPU time that an owner has just used."""
+        now = time.monotonic()
+        paid_at = max(self._debts.get(owner, 0), now - seconds) + _DEBT_FACTOR * seconds
+        self._debts = {each: until for each, until in self._debts.items() if until > now}
+        self._debts[owner] = min(paid_at, now + _FREE_DEBT_SECONDS + _MAX_PAUSE_SECONDS)
+
+    def must_pause(self, owner: str) -> bool:
+        """Whether an owner has kept the app busy, and another one who hasn't is waiting.
+
+        Turns aren't enough: reading a large answer blocks all threads, and would delay every step of other requests.
+        """
+        busy = {each for each, until in self._debts.items() if until > time.monotonic() + _FREE_DEBT_SECONDS}
+        return owner in busy and not busy.issuperset(self.requests)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -176,11 +199,20 @@ def release_disk(connection: HTTPConnection) -> None:
 @asynccontextmanager
 async def turn(connection: HTTPConnection, slots: Slots, queue: int = 0) -> AsyncIterator[None]:
     """Runs a block when it's the turn of the request's owner. Blocks with different `queue` numbers may run at once."""
-    async with slots.acquire((connection.state.owner, queue)):
+    owner, limits = connection.state.owner, state_of(connection).limits
+    is_metered = slots in (limits.reads, limits.answers)  # Most other turns are part of these.
+    async with slots.acquire((owner, queue)):
+        while is_metered and limits.must_pause(owner):  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
         # An answer still counts if its sender closes the tab.
         if connection.scope["method"] == "GET" and hasattr(connection.state, "has_hung_up"):
             raise ClientDisconnect
-        yield
+        began, used = time.monotonic(), time.process_time()
+        try:
+            yield
+        finally:
+            if is_metered:
+                limits.charge(owner, min(time.monotonic() - began, time.process_time() - used))
 
 
 async def take_turn(connection: HTTPConnection, slots: Slots) -> None:

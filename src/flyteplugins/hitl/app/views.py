@@ -17,7 +17,7 @@ from starlette.requests import HTTPConnection
 from starlette.responses import HTMLResponse, RedirectResponse
 
 from .._content.markdown import render_markdown
-from .._core.concurrency import in_thread, with_timeout
+from .._core.concurrency import gather_limited, in_thread, with_timeout
 from .._core.types import Change
 from .._events.answers import Check
 from .._events.inbox import deliveries_of
@@ -28,7 +28,7 @@ from .._forms.files import UPLOAD_ID
 from .._forms.form import Form
 from .._storage.records import Delivery, Request, Response, UploadRecord
 from .._text import truncate
-from ..errors import FieldError, StoreError
+from ..errors import FieldError, StoreError, UploadNotFound
 from .bodies import Access, FormBody
 from .files import load_attachments
 from .inbox import current_inbox, inbox_query, to_next_question
@@ -318,9 +318,15 @@ async def _uploads_in(connection: HTTPConnection, request: Request, entries: For
     if not Form(request.question.answer_schema).takes_files:
         return {}
     ids = [text for _, text in entries if UPLOAD_ID.fullmatch(text)][:_MAX_NAMED_UPLOADS]
-    read = state_of(connection).service.uploads.read
-    found = await asyncio.gather(*(read(request.request_id, each) for each in ids), return_exceptions=True)
-    return {each.upload_id: each for each in found if isinstance(each, UploadRecord)}
+    found: dict[str, UploadRecord] = {}
+
+    async def read(upload_id: str) -> None:
+        with contextlib.suppress(UploadNotFound):
+            found[upload_id] = await state_of(connection).service.uploads.read(request.request_id, upload_id)
+
+    with contextlib.suppress(StoreError):
+        await gather_limited(map(read, ids))
+    return found
 
 
 async def _changes(connection: HTTPConnection, request: Request, response: Response | None) -> tuple[Change, ...]:
