@@ -11,18 +11,16 @@ import pytest
 from tests.support.sites import local_app, running_site
 
 
-@pytest.mark.parametrize(("folder_mode", "others_can_read"), [(0o755, False), (0o777, True)])
-def test_other_users_can_read_only_a_store_in_a_shared_folder(
-    tmp_path: Path, folder_mode: int, others_can_read: bool
-) -> None:
+@pytest.mark.parametrize(("folder_mode", "readers"), [(0o755, 0o400), (0o775, 0o440), (0o777, 0o444)])
+def test_other_users_can_read_only_a_store_in_a_shared_folder(tmp_path: Path, folder_mode: int, readers: int) -> None:
     store = tmp_path / "store"
     store.mkdir()
     store.chmod(folder_mode)
     with running_site(str(store), tmp_path) as site:
         assert site.send_json(site.ask(), "true").status_code == 200
-    modes = {path.relative_to(store): path.stat().st_mode & 0o077 for path in store.rglob("*")}
+    modes = {path.relative_to(store): path.stat().st_mode & 0o444 for path in store.rglob("*")}
     assert len(modes) > 10
-    assert all(modes.values()) if others_can_read else not any(modes.values()), modes
+    assert set(modes.values()) == {readers}, modes
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="creates a folder for another user")

@@ -556,8 +556,9 @@ class LocalFolder:
             # In a folder like /tmp, anyone could have created it first.
             if folder.parent.stat().st_mode & stat.S_ISVTX and folder.lstat().st_uid not in (0, os.getuid()):
                 logger.warning("%s belongs to another user, who can read and answer all of its questions.", folder)
-        # A folder that others can write to is shared on purpose. In any other, only the owner can read the files.
-        self._mode = 0o777 if self.root.stat().st_mode & 0o022 else 0o700
+        # The folder is shared with those who can write to it. Nobody else can read the files.
+        mode = self.root.stat().st_mode
+        self._mode = 0o777 if mode & stat.S_IWOTH else 0o770 if mode & stat.S_IWGRP else 0o700
 
     def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:
         """Writes a file. See `publish` for the parameters and errors."""
