@@ -139,6 +139,26 @@ def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser:
     context.close()
 
 
+def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(3))
+    app.open(page, request)
+    ready(page)
+    held = hold(page, "**/review/progress*")
+    page.keyboard.press("y")
+    wait_until_held(page, held, 1)
+    page.keyboard.press("k")
+    heading(page, 1, 3)
+    page.keyboard.press("n")
+    page.route("**/review/progress*", lambda route: route.continue_())
+    page.evaluate("connection.check().then(() => dispatchEvent(new Event('pagehide')))")
+    page.wait_for_timeout(300)  # Time for the correction to arrive, if it was sent.
+
+    held[0].continue_()
+
+    all_kept(page)
+    assert app.decisions(request) == {0: False}
+
+
 def test_two_reviewers_at_once(browser: Browser, app: LocalApp, page: Page) -> None:
     request = app.review(texts(3))
     app.open(page, request)

@@ -131,7 +131,13 @@ class ReviewQueue {
     if (this.isClosed || this.isEmpty) return;
     if (this.waiting.size) this.left.push(this.taken());
     this.store();
-    if (connection.isFresh) for (const batch of this.left) fetch(this.address, this.message(batch, true)).catch(() => {});
+    // Batches may arrive in any order, so a correction has to wait until the earlier decision is saved.
+    const unsaved = new Map(this.sending?.changes);
+    for (const batch of this.left) {
+      const isCorrection = batch.changes.some(([number]) => unsaved.has(number));
+      if (connection.isFresh && !isCorrection) fetch(this.address, this.message(batch, true)).catch(() => {});
+      for (const change of batch.changes) unsaved.set(...change);
+    }
     this.schedule();
   }
 
