@@ -316,3 +316,15 @@ def test_a_decision_that_is_too_large_for_a_form_can_be_replaced(site: Site) -> 
     assert save_decisions(site, link, {0: [1] * 20_000}).status_code == 200
     for address in (link.form_url, f"/review/{link.request_id}/items?token={link.token}"):
         assert "too large to edit here" in site.client.get(address).raise_for_status().text
+
+
+def test_a_review_whose_reply_was_lost_gets_a_new_key(site: Site) -> None:
+    link = ask(site, 1, is_validated=True)
+    save_decisions(site, link, {0: True})
+    body = {"request_id": link.request_id, "token": link.token, "seen": "1", "idempotency_key": "used-key"}
+    site.client.post("/review/submit", data=body)
+
+    again = site.client.post("/review/submit", data=body | {"comment": "Changed"})
+
+    assert again.status_code == 422
+    assert "used-key" not in again.text

@@ -179,3 +179,11 @@ def test_answer_can_be_sent_again_after_an_outage(broken: FaultySite) -> None:
     places = {broken.site.client.post("/submit", data=again).headers["location"] for _ in range(2)}
     assert len(places) == 1
     assert places.pop().endswith("&submission=0")
+
+
+def test_a_form_whose_reply_was_lost_can_send_another_answer(site: Site) -> None:
+    fields = parse_page(site.client.get(ask(site).form_url)).fields
+    site.client.post("/submit", data=fields | {"value": "3"})
+    again = parse_page(site.client.post("/submit", data=fields | {"value": "4"}))
+
+    assert site.client.post("/submit", data=again.fields).status_code == 303

@@ -98,7 +98,7 @@ def deadline_error() -> DeadlinePassed:
 
 def reused_key_error() -> InvalidAnswer:
     """The error for two different answers with the same idempotency key."""
-    reason = "Another answer was sent with this key. Use a new key for each answer."
+    reason = "Another answer was sent with this key. Use a new key for each answer. In a form, just submit again."
     return InvalidAnswer(FieldError(field="idempotency_key", reason=reason))
 
 

@@ -234,6 +234,7 @@ async def submit(http_request: HttpRequest) -> HttpResponse:
             raise
         reasons = [each.reason for each in error.errors] if isinstance(error, InvalidAnswer) else [error.detail]
         notice = " ".join(reasons[:5])
+        body = body.model_copy(update={"idempotency_key": None})  # An answer whose reply was lost may have used it.
         return await review_page(http_request, request, typed=body, notice=notice, status=error.status)
     return confirmation(http_request, body, result)
 

@@ -110,12 +110,13 @@ async def form_page(
         if chosen is not None:
             entries = form.with_choice(entries, chosen)
         answer_field = form.field(entries, [(each.field, each.reason) for each in errors])
+        is_key_used = any(each.field == "idempotency_key" for each in errors)
         return {
             "answer_field": answer_field,
             "chosen": chosen,
             "comment": "" if typed is None else typed.comment,
             "comment_errors": [each.reason for each in errors if each.field == "comment"],
-            "idempotency_key": (typed and typed.idempotency_key) or secrets.token_urlsafe(16),
+            "idempotency_key": (typed and not is_key_used and typed.idempotency_key) or secrets.token_urlsafe(16),
             "problems": problem_views(answer_field, errors),
             "pending_from": pending_from,
             "is_typed": typed is not None,
