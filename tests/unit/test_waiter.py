@@ -131,6 +131,18 @@ def test_an_answer_without_a_ring_is_found_at_the_next_regular_look(monkeypatch:
     simulated(work(10))
 
 
+def test_an_answer_whose_ring_failed_is_found_soon_after_the_outage() -> None:
+    async def work(seconds: float) -> None:
+        simulation = Simulation()
+        [request] = await simulation.waiting(1, interval=LONGEST_INTERVAL)
+        simulation.app.outcome_listeners.append(lambda _: setattr(simulation.backend, "is_down", True))
+        asyncio.get_running_loop().call_later(seconds, setattr, simulation.backend, "is_down", False)
+        assert await simulation.answer(request) <= seconds + 25
+
+    for seconds in range(10, 200, 10):
+        simulated(work(seconds))
+
+
 def test_two_processes_can_wait_for_the_same_question() -> None:
     async def work() -> None:
         simulation = Simulation()

@@ -314,11 +314,11 @@ class Waiter:
         )
 
     async def _poll_doorbell(self, origin_id: str) -> None:
+        # If the store fails, the next poll looks for answers in any case, because a ring may have failed too.
+        before = self._doorbells.pop(origin_id, "unknown")
         value = await self._service.store.backend.get(doorbell_path(origin_id))
-        if origin_id not in self._doorbells or value != self._doorbells[origin_id]:
+        if value != before:
             await self._wake_changed(origin_id)
-        # Not earlier: if the store fails, the next poll must see this ring again.
-        self._doorbells.pop(origin_id, None)
         self._doorbells[origin_id] = value
 
     async def _wake_changed(self, origin_id: str) -> None:
@@ -350,7 +350,7 @@ class Waiter:
 # Retries
 
 _FIRST_PAUSE = 0.25
-_LONGEST_PAUSE = 60.0
+_LONGEST_PAUSE = 15.0
 _LONGEST_RETRY_PAUSE = 5.0
 
 
