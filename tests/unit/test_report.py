@@ -200,7 +200,6 @@ async def test_on_a_full_disk_flyte_does_not_save_the_report_at_the_end(
     assert flyte.report.current_report().has_content()
 
     monkeypatch.setattr(os, "statvfs", lambda _: os.statvfs_result([0] * 10))
-    await show_in_report(link, None)
     assert not flyte.report.current_report().has_content()
 
 

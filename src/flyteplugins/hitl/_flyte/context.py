@@ -258,8 +258,7 @@ async def show_in_report(link: FormLink, response: Response | None) -> None:
         return _template("report.html").render(sections=list(attempt.sections.values())) if is_private else _NOT_PRIVATE
 
     tab = flyte.report.get_tab(REPORT_TAB)
-    # If any tab has content, Flyte saves the report at the end of the task. On a full disk, that fails the task.
-    tab.content = [""] if folder is None or _has_room(folder) else []
+    tab.content = [""] if folder is None else _LocalContent(folder)
     tab.get_html = content  # type: ignore[method-assign]
     with suppress(RuntimeError):  # The interpreter is shutting down.
         background.submit(partial(_save_report, attempt, content, request_id), copy_context())
@@ -315,12 +314,21 @@ def _local_report_folder() -> Path | None:
     return Path(context.output_path).absolute() if is_local else None
 
 
-def _has_room(folder: Path) -> bool:
-    try:
-        disk = os.statvfs(folder)
-    except OSError:
-        return False
-    return disk.f_bavail * disk.f_frsize > _REPORT_BYTES and (disk.f_favail > 0 or disk.f_files == 0)
+class _LocalContent(list[str]):
+    """The content of a tab, which counts as empty while the disk is full.
+
+    If any tab has content, Flyte saves the report at the end of the task. On a full disk, that fails the task.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+
+    def __bool__(self) -> bool:
+        try:
+            disk = os.statvfs(self._folder)
+        except OSError:
+            return False
+        return disk.f_bavail * disk.f_frsize > _REPORT_BYTES and (disk.f_favail > 0 or disk.f_files == 0)
 
 
 def _protect_report(folder: Path) -> bool:
