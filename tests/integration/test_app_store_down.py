@@ -7,7 +7,7 @@ from urllib.parse import urljoin
 import httpx
 
 from tests.support.pages import check_security_headers, parse_page, parse_problem
-from tests.support.proxies import Fault, FaultProxy, Headers, matching
+from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, Headers, matching
 from tests.support.sites import ALWAYS, FaultySite
 
 
@@ -82,6 +82,6 @@ def fail_after_the_outcome_was_read(proxy: FaultProxy) -> None:
 def test_404_for_everything_is_an_outage(broken: FaultySite) -> None:
     link = broken.site.review(["item"], bool)
     assert broken.site.client.get(link.form_url).status_code == 200
-    for method, folder in (("GET", "/items/"), ("HEAD", "/checks/")):
-        broken.proxy.fail(matching(method, folder), Fault.status(404), ALWAYS)
+    for folder in ("/items/", "/checks/"):
+        broken.proxy.fail(matching("GET", folder), NO_SUCH_KEY, ALWAYS)
     assert broken.site.client.get(link.form_url).status_code == 503

@@ -8,16 +8,18 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import obstore
 import pytest
 from connectrpc.code import Code
 from connectrpc.errors import ConnectError
 from flyte._internal.image_cache import ImageCache
+from flyte.io import File
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import AppUnavailable, StoreUnavailable
 from tests.support.flyte_backend import AppService, flyte_backend
 from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
-from tests.support.stores import RunningStore, use_env
+from tests.support.stores import RunningStore, open_store, use_env
 from tests.support.task_contexts import entered, task_context
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
@@ -99,7 +101,29 @@ async def test_gives_up_soon_if_the_store_refuses(
     with pytest.raises(StoreUnavailable, match=reason) as caught:
         await hitl.new_event.aio("deploy", data_type=bool)
 
-    assert caught.value.retry_for_seconds <= 60
+    assert 60 < caught.value.retry_for_seconds <= 90  # An outage of a minute may look like this, too.
+
+
+async def test_a_404_from_a_gateway_does_not_hide_an_outcome(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("deploy", data_type=bool)
+    proxy.fail(matching("GET", "/responses/"), Fault.status(404), times=1000)  # Some proxies replace all error pages.
+    assert await event.status.aio() == "pending"
+    proxy.clear()
+    await event.cancel.aio()
+
+    proxy.fail(matching("GET"), Fault.status(404), times=3)
+
+    assert await event.status.aio() == "cancelled"
+
+
+async def test_a_file_to_show_is_downloaded_after_an_outage(proxy: FaultProxy, s3_server: RunningStore) -> None:
+    folder = s3_server.fresh()
+    await obstore.put_async(open_store(folder), "costs.csv", b"a,b\n1,2\n")
+    proxy.fail(matching("GET", "costs.csv"), Fault.status(403), times=2)
+
+    event = await hitl.new_event.aio("deploy", data_type=bool, show=hitl.show.Table(File(path=f"{folder}/costs.csv")))
+
+    assert await event.status.aio() == "pending"
 
 
 # Flyte

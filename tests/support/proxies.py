@@ -33,6 +33,7 @@ class Fault:
     kind: Literal["delay", "status", "reset", "drop_reply", "truncate", "hang"]
     seconds: float = 0.0
     code: int = 0
+    body: bytes = b""
 
     @classmethod
     def delay(cls, seconds: float) -> Fault:
@@ -40,9 +41,9 @@ class Fault:
         return cls("delay", seconds=seconds)
 
     @classmethod
-    def status(cls, code: int) -> Fault:
+    def status(cls, code: int, body: bytes = b"") -> Fault:
         """Replies with this status, without forwarding the request."""
-        return cls("status", code=code)
+        return cls("status", code=code, body=body)
 
     @classmethod
     def reset(cls) -> Fault:
@@ -63,6 +64,10 @@ class Fault:
     def hang(cls, seconds: float) -> Fault:
         """Sends nothing until `clear` or a timeout, and then closes the connection. Doesn't forward the request."""
         return cls("hang", seconds=seconds)
+
+
+NO_SUCH_KEY = Fault.status(404, b"<Error><Code>NoSuchKey</Code></Error>")
+"""A false 404 from the store itself, not from its gateway."""
 
 
 def matching(method: str | None = None, fragment: str = "", header: str | None = None) -> Match:
@@ -173,7 +178,7 @@ class _Handler(BaseHTTPRequestHandler):
             reset(self.connection)
             self.close_connection = True
         elif fault.kind == "status":
-            self._reply(fault.code, [("Content-Length", "0")], b"")
+            self._reply(fault.code, [("Content-Length", str(len(fault.body)))], fault.body)
         elif not self.path.startswith(proxy.prefix):
             self._reply(404, [("Content-Length", "0")], b"")
         else:

@@ -7,6 +7,7 @@ import errno
 import itertools
 import os
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta
 
@@ -14,15 +15,18 @@ import pytest
 
 from flyteplugins.hitl import Channel
 from flyteplugins.hitl._events.answers import Submission
+from flyteplugins.hitl._events.inbox import deliveries_of
+from flyteplugins.hitl._events.links import FormLink
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import Waiter
 from flyteplugins.hitl._storage.records import Batch, Chunk, Review
 from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
+from flyteplugins.hitl._workflow.notifications import Address, Notifier
 from flyteplugins.hitl.cli import doctor
 from flyteplugins.hitl.errors import RequestClosed, StoreUnavailable
-from tests.support.proxies import Fault, fault_proxy, matching
+from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, fault_proxy, matching
 from tests.support.stores import RunningStore, use_env
-from tests.unit.questions import answer_request, create_request, question
+from tests.unit.questions import answer_request, create_request, question, review_question, save_decisions
 
 pytestmark = pytest.mark.asyncio
 
@@ -38,6 +42,12 @@ class WrongClock:
 
     def now(self) -> datetime:
         return SystemClock().now() + self._difference
+
+
+@pytest.fixture
+def proxy(s3_server: RunningStore) -> Iterator[FaultProxy]:
+    with fault_proxy(s3_server.port) as proxy, use_env(proxy.environment(s3_server)):
+        yield proxy
 
 
 def machine(store_url: str, minutes: float) -> Service:
@@ -144,14 +154,14 @@ async def test_nothing_is_lost_if_the_store_replies_404_at_the_deadline(
         request = await create_request(service, asked, timeout_seconds=120)
         if is_review:
             await service.progress.add(request.request_id, Batch(nonce="1", decided={0: 7}, made_at=request.created_at))
-            proxy.fail(matching("GET", "00000000.json"), Fault.status(404))
+            proxy.fail(matching("GET", "00000000.json"), NO_SUCH_KEY)
         else:
             answer = Submission(value=7, channel=Channel.JSON).response(request, request.created_at)
             await service.pending_answers(request).add(answer, is_in_time=True)
             reads = itertools.count()  # The first one finds the length of the log.
             proxy.fail(
                 lambda _, path, __: "pending-answers" in path and ".0.json" in path and next(reads) == 1,
-                Fault.status(404),
+                NO_SUCH_KEY,
             )
 
         with suppress(StoreUnavailable):
@@ -159,3 +169,67 @@ async def test_nothing_is_lost_if_the_store_replies_404_at_the_deadline(
 
         outcome = await later.settle(request)
         assert (outcome is not None and outcome.value == [7]) if is_review else outcome is None
+
+
+@pytest.mark.parametrize(
+    ("method", "fault", "times"),
+    [("HEAD", Fault.status(404), 1), ("PUT", Fault.status(403), 100), ("PUT", Fault.delay(3.1), 1)],
+    ids=["a false 404", "no overwriting", "a slow write"],
+)
+async def test_the_clock_is_measured_despite_faults(
+    s3_server: RunningStore, proxy: FaultProxy, method: str, fault: Fault, times: int
+) -> None:
+    proxy.fail(lambda sent, path, _: sent == method and path.endswith("checks/clock"), fault, times)
+
+    now = await machine(s3_server.fresh(), minutes=5).now(is_required=True)
+
+    assert now - SystemClock().now() < timedelta(seconds=3)
+
+
+async def test_correcting_a_clock_at_the_deadline_does_not_fail(s3_server: RunningStore, proxy: FaultProxy) -> None:
+    def correct(method: str, path: str, _: object) -> bool:
+        if "pending-answers" in path:
+            clock.set(minutes=0)
+        return False
+
+    store, clock = Store.at(s3_server.fresh()), WrongClock(minutes=5)
+    request = await create_request(Service(store), question(int, is_validated=True), timeout_seconds=-10)
+    proxy.fail(correct, Fault.reset())
+
+    outcome = await Service(store, clock=StoreClock(store, clock)).settle(request)
+
+    assert outcome is not None
+    assert request.is_past_deadline(outcome.responded_at)
+
+
+async def test_no_decision_is_confirmed_while_a_review_times_out(s3_server: RunningStore, proxy: FaultProxy) -> None:
+    store = Store.at(s3_server.fresh())
+    app, task = Service(store), Service(store, clock=WrongClock(minutes=5))
+    request = await create_request(app, review_question(["a"], allow_partial=True)[0], timeout_seconds=120)
+    proxy.fail(matching("PUT", "/responses/"), Fault.delay(60), times=100)
+    closing = asyncio.create_task(task.settle(request))
+    while not any(method == "PUT" and "/responses/" in path for method, path in proxy.requests):  # noqa: ASYNC110
+        await asyncio.sleep(0.02)
+
+    with pytest.raises(RequestClosed):
+        await save_decisions(app, request, {0: True})
+
+    proxy.clear()
+    await closing
+
+
+async def test_a_restarted_task_with_a_fast_clock_still_notifies(
+    s3_server: RunningStore, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("flyteplugins.hitl._workflow.notifications._BATCH_SECONDS", 0)
+    url = s3_server.fresh()
+    request, task = await create_request(machine(url, 0), timeout_seconds=120), machine(url, minutes=5)
+    proxy.fail(matching("HEAD", "checks/clock"), Fault.status(403))
+
+    async def delivered() -> None:
+        while not await deliveries_of(task.store, request):  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+
+    Notifier(task).notify(FormLink(request=request, endpoint="", token=""), [Address(missing="WEBHOOK")], None)
+
+    await asyncio.wait_for(delivered(), 30)

@@ -171,4 +171,6 @@ async def test_decisions_of_an_unfinished_review_win_over_the_fallback(service: 
     await save_decisions(service, request, {0: True})
     clock.advance(60)
 
-    assert (await service.expire(request)).value == [True, None]
+    outcome = await service.settle(request)
+    assert outcome is not None
+    assert outcome.value == [True, None]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import re
 import tempfile
 from collections import Counter
@@ -14,6 +13,7 @@ from typing import Any
 
 from .._core.concurrency import in_thread
 from .._storage.blobs import Blobs, ChangedWhileRead
+from .._storage.objects import is_disk_full
 from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of
 from ..errors import InvalidParameter, StoreUnavailable
@@ -43,7 +43,7 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
         except CannotShow as error:
             raise InvalidParameter(f"{parameter}: {error}") from None
         except (OSError, ChangedWhileRead) as error:
-            if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            if is_disk_full(error):
                 raise StoreUnavailable(
                     f"{parameter} needs a temporary file. Free up disk space, or set TMPDIR."
                 ) from None

@@ -15,10 +15,15 @@ from typing import Any, BinaryIO
 
 from pydantic import JsonValue
 
+from .._storage.objects import folder_at, is_disk_full, seconds_to_retry, without_secrets
 from .._text import type_of
+from ..errors import StoreUnavailable
 
 HEAD_BYTES = 4096
 """How much of the beginning is read to detect the media type."""
+
+_MISSING_SECONDS = 5.0
+"""How long to look for a remote file. At the start and the end of an outage, it may seem to be missing."""
 
 PDF = "application/pdf"
 SVG = "image/svg+xml"
@@ -176,7 +181,8 @@ def is_file(value: object) -> bool:
 def source_of(value: Any, workspace: Workspace) -> Source:
     """Opens bytes, a path or a `flyte.io.File`, or raises `CannotShow`."""
     if is_a(value, "flyte", "File"):
-        return _open_path(_download(value, workspace), value.name or value.path.rstrip("/").rpartition("/")[2])
+        path = folder_at(value.path) or _download(value, workspace)
+        return _open_path(path, value.name or value.path.rstrip("/").rpartition("/")[2])
     if isinstance(value, (bytes, bytearray, memoryview)):
         content = bytes(value)
         return Source(content=content, media_type=media_type_of(content[:HEAD_BYTES]))
@@ -213,6 +219,14 @@ def _download(value: Any, workspace: Workspace) -> Path:
         with value.open_sync("rb") as remote, copy.open("wb") as local:
             shutil.copyfileobj(remote, local, 4 * 1024 * 1024)
     except Exception as error:  # Each storage library raises its own errors.
+        if is_disk_full(error):
+            raise
+        if not isinstance(error, (ImportError, ValueError)):
+            raise StoreUnavailable(
+                f"The file {without_secrets(value.path)} can't be downloaded ({type(error).__name__}). Check that it "
+                "exists, that its server is up, and that this process may read it.",
+                _MISSING_SECONDS if isinstance(error, FileNotFoundError) else seconds_to_retry(error),
+            ) from None
         raise CannotShow(
             f"the file {value.path} can't be read: {error}. Check that it exists, and that this process may read it."
         ) from None

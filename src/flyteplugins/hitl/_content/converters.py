@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import csv
 import io
 import json
@@ -13,13 +14,16 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, is_dataclass, replace
 from difflib import SequenceMatcher
+from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, BinaryIO, TypeVar
 
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
+from .._storage.objects import is_disk_full
 from .._text import first_line, short_repr, truncate, type_of
+from ..errors import StoreUnavailable
 from ..show import Audio, Diff, Figure, File, Image, Json, Markdown, Pdf, Table, Text, Video
 from .attachments import (
     BINARY,
@@ -343,9 +347,9 @@ def table(shown: Table, workspace: Workspace) -> Draft:
             for row in rows.first
         )
         first = _rows_that_fit(cells, PREVIEW_BYTES - len(_to_json(columns)))
-    except CannotShow:
-        raise
     except Exception as error:  # The libraries raise their own errors, and so may objects in the cells.
+        if isinstance(error, (CannotShow, StoreUnavailable)) or is_disk_full(error):
+            raise
         raise CannotShow(f"it can't be written as CSV: {error}. Convert its columns to text and numbers.") from None
     if not rows.columns:
         raise CannotShow("it has no columns. Leave it out, or show another table.")
@@ -359,15 +363,14 @@ def table(shown: Table, workspace: Workspace) -> Draft:
 
 
 def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
-    file = workspace.get_folder() / "table.csv"
     if is_a(frame, "pandas", "Series"):
         frame = frame.to_frame()
     if is_a(frame, "pandas", "DataFrame"):
-        return _pandas_rows(frame, limit, file)
+        return _pandas_rows(frame, limit, workspace)
     if is_a(frame, "polars", "LazyFrame"):
         raise CannotShow("it is a lazy frame, which has no rows yet. Call `collect()` on it first.")
     if is_a(frame, "polars", "DataFrame"):
-        return _polars_rows(frame, limit, file)
+        return _polars_rows(frame, limit, workspace)
     if is_file(frame):
         return _csv_rows(source_of(frame, workspace), limit)
     raise CannotShow(
@@ -375,10 +378,22 @@ def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     )
 
 
-def _pandas_rows(frame: Any, limit: int, file: Path) -> Rows:
+def _write_csv(write: Callable[[BinaryIO], object], workspace: Workspace) -> Source:
+    """Writes to a temporary file, or to memory if the disk is full."""
+    try:
+        path = workspace.get_folder() / "table.csv"
+        with path.open("wb") as file:
+            write(file)
+    except OSError:
+        write(buffer := io.BytesIO())
+        return Source(content=buffer.getvalue(), media_type=CSV)
+    return Source(content=path, media_type=CSV)
+
+
+def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     # Leave out an index that only counts the rows.
     has_index = not (is_a(frame.index, "pandas", "RangeIndex") and frame.index.name is None)
-    frame.to_csv(file, index=has_index, encoding="utf-8", lineterminator="\n")
+    source = _write_csv(partial(frame.to_csv, index=has_index, encoding="utf-8", lineterminator="\n"), workspace)
     head = frame.head(limit)
     if has_index:
         names = ["" if name is None else str(name) for name in frame.index.names]
@@ -388,21 +403,20 @@ def _pandas_rows(frame: Any, limit: int, file: Path) -> Rows:
     ]
     are_numbers = [getattr(dtype, "kind", "O") in "iuf" for dtype in head.dtypes]
     first = _as_text(head.itertuples(index=False, name=None), head.dtypes)
-    return Rows(names, are_numbers, first, len(frame), Source(content=file, media_type=CSV))
+    return Rows(names, are_numbers, first, len(frame), source)
 
 
-def _polars_rows(frame: Any, limit: int, file: Path) -> Rows:
-    if any(dtype.is_nested() for dtype in frame.dtypes):
-        # Polars can't write lists and structs as CSV.
-        with file.open("w", newline="", encoding="utf-8") as target:
-            writer = csv.writer(target, lineterminator="\n")
-            writer.writerow(frame.columns)
-            writer.writerows(frame.iter_rows())
-    else:
-        frame.write_csv(file)
+def _polars_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
+    def write_rows(file: BinaryIO) -> None:
+        writer = csv.writer(codecs.getwriter("utf-8")(file), lineterminator="\n")
+        writer.writerow(frame.columns)
+        writer.writerows(frame.iter_rows())
+
+    # Polars can't write lists and structs as CSV.
+    source = _write_csv(write_rows if any(dtype.is_nested() for dtype in frame.dtypes) else frame.write_csv, workspace)
     are_numbers = [bool(dtype.is_numeric()) for dtype in frame.dtypes]
     first = _as_text(frame.head(limit).iter_rows(), frame.dtypes)
-    return Rows(frame.columns, are_numbers, first, len(frame), Source(content=file, media_type=CSV))
+    return Rows(frame.columns, are_numbers, first, len(frame), source)
 
 
 def _csv_rows(source: Source, limit: int) -> Rows:

@@ -37,7 +37,7 @@ async def list_requests(store: Store, origin_id: str | None = None) -> list[Requ
 
     async def read(path: str) -> Request | None:
         try:
-            request = await store.read(path, Request)
+            request = await store.read_expected(path, Request)
         except DamagedRecord:
             return None
         # Someone may have copied a record within its folder.

@@ -6,6 +6,7 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from itertools import islice
 from operator import attrgetter
 from typing import TYPE_CHECKING
@@ -29,7 +30,7 @@ from .._forms.validation import (
 )
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
-from ..errors import DamagedRecord, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved, StoreUnavailable
+from ..errors import DamagedRecord, DeadlinePassed, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved
 from .answers import Check, Submission, invalid_answer, nonce_for
 from .links import Credentials
 
@@ -302,6 +303,8 @@ _SNAPSHOT_BYTES = 1024 * 1024
 MAX_NONCES = 1_000
 """A batch that is sent again after this many others counts as a new one."""
 
+_CLOSING_NONCE = "deadline"
+
 _CACHED_LOGS = 32
 _CACHED_BYTES = 2 * 1024 * 1024  # As JSON, and in addition to the latest log. Parsed, they take up to 60 MB.
 
@@ -373,19 +376,18 @@ class Progress:
         """The size of the decisions as JSON, in bytes."""
         return len(to_json((await self.review_state(request_id)).decided))
 
-    async def final_state(self, request_id: str) -> ReviewState:
-        """Like `review_state`, but never takes a 404 during an outage for the end of the log. A listing fails then."""
-        paths = {path async for path in self._store.paths(f"progress/{request_id}")}
-        state = await self.review_state(request_id)
-        if _batch_path(request_id, state.number) in paths:
-            raise StoreUnavailable(f"The store {self._store.url} didn't return all decisions. Try again in a moment.")
-        return state
+    async def close(self, request_id: str, now: datetime) -> ReviewState:
+        """Ends the log at the deadline. Otherwise, an app whose clock is a bit behind could confirm more decisions."""
+        return await self.add(request_id, Batch(nonce=_CLOSING_NONCE, made_at=now))
 
     async def add(self, request_id: str, batch: Batch) -> ReviewState:
         """Adds a batch unless it was added before, and returns the result."""
         state = await self.review_state(request_id)
         while batch.nonce not in state.nonces:
-            await self._store.backend.check_room(f"progress/{request_id}")
+            if _CLOSING_NONCE in state.nonces:
+                raise DeadlinePassed("The deadline has passed, so these decisions weren't saved.", None)
+            if batch.nonce != _CLOSING_NONCE:
+                await self._store.backend.check_room(f"progress/{request_id}")
             # If another writer was faster, this returns its batch, and ours takes the next number.
             added, _ = await self._store.create(_batch_path(request_id, state.number), batch)
             state = state.after(added)

@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from pydantic import JsonValue
 
-from .._core.concurrency import Once, in_thread
+from .._core.concurrency import Once, in_thread, with_timeout
 from .._core.types import Channel, Status
 from .._forms.form import Form
 from .._storage.records import REQUEST_ID, Origin, Question, Request, Response, identity_of, origin_part, status_of
@@ -357,15 +357,12 @@ class Service:
                 return await self._decide(request, await self.pending_answers(request).answer(checked))
         is_expired = request.is_past_deadline(await self.now_for(request))
         if is_expired and (not request.question.is_validated or await self.pending_answers(request).close()):
-            return await self.expire(request)
+            return await self._expire(request)
         if has_process_ended(request.process):
             return await self.end(request)
         return None
 
-    async def expire(self, request: Request) -> Response:
-        """Closes a request after its deadline, and returns its outcome. Use `settle`, which checks more."""
-        if not request.is_past_deadline(self.clock.now()):
-            raise ValueError(f"the deadline of request {request.request_id} has not passed")
+    async def _expire(self, request: Request) -> Response:
         fallback = request.question.on_timeout
         value = await self._decided_so_far(request)
         if value is None and fallback is not None:
@@ -377,7 +374,7 @@ class Service:
         review = request.question.review
         if review is None or not review.allow_partial:
             return None
-        decided = (await self.progress.final_state(request.request_id)).decided
+        decided = (await self.progress.close(request.request_id, self.clock.now())).decided
         return [decided.get(number) for number in range(review.count)] if decided else None
 
     async def cancel(
@@ -442,7 +439,7 @@ class Service:
         """Rings the doorbell of the task that asked. Call this after writing an outcome or an answer to validate."""
         write = self.store.write_bytes(doorbell_path(origin_part(request_id)), secrets.token_hex(8).encode())
         try:
-            await asyncio.wait_for(write, _RING_SECONDS)
+            await with_timeout(_RING_SECONDS, write)
         except (StoreUnavailable, asyncio.TimeoutError) as error:
             logger.debug("Could not ring for %s: %s", request_id, error)
 

@@ -95,16 +95,20 @@ class LargeObjects:
 
     async def stream(self, path: str, start: int, end: int) -> AsyncIterator[bytes]:
         """Reads the bytes of an object from `start` up to but not including `end`, in chunks."""
+
+        async def read(position: int) -> bytes:
+            try:
+                until = min(position + CHUNK_BYTES, end)
+                return bytes(await obstore.get_range_async(self._backend.bulk, path, start=position, end=until))
+            except FileNotFoundError as error:
+                await self._backend.check_missing(path, error)
+                raise self._missing_error(path) from None
+
         for position in range(start, end, CHUNK_BYTES):
             try:
-                chunk = await obstore.get_range_async(
-                    self._backend.bulk, path, start=position, end=min(position + CHUNK_BYTES, end)
-                )
-            except FileNotFoundError:
-                raise self._missing_error(path) from None
+                yield await read(position)
             except ERRORS as error:
                 raise self._backend.unavailable("read", path, error) from None
-            yield bytes(chunk)
 
     async def read(self, path: str, limit: int) -> bytes:
         """Reads an object of at most `limit` bytes."""
@@ -112,7 +116,8 @@ class LargeObjects:
         async def read() -> bytes:
             try:
                 found = await obstore.get_async(self._backend.store, path)
-            except FileNotFoundError:
+            except FileNotFoundError as error:
+                await self._backend.check_missing(path, error)
                 raise self._missing_error(path) from None
             if found.meta["size"] > limit:
                 raise DamagedRecord(

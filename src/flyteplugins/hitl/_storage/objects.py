@@ -28,6 +28,7 @@ import obstore
 from obstore.exceptions import (
     AlreadyExistsError,
     BaseError,
+    GenericError,
     PermissionDeniedError,
     PreconditionError,
     UnauthenticatedError,
@@ -88,17 +89,28 @@ class Backend:
     Every method raises `StoreUnavailable` if the store can't be reached or fails.
 
     Args:
+        store: `None` for a folder that couldn't be created yet.
         url: The store's name in messages.
         bulk: The same object store with longer timeouts, for large objects.
     """
 
     def __init__(
-        self, store: ObjectStore, *, url: str, folder: LocalFolder | None = None, bulk: ObjectStore | None = None
+        self, store: ObjectStore | None, *, url: str, folder: LocalFolder | None = None, bulk: ObjectStore | None = None
     ) -> None:
         self.url = url
-        self.store = store
-        self.bulk = bulk or store
+        self._store = store
+        self._bulk = bulk
         self.folder = folder
+
+    @property
+    def store(self) -> ObjectStore:
+        if self._store is None:
+            self._store = cast(LocalFolder, self.folder).open()
+        return self._store
+
+    @property
+    def bulk(self) -> ObjectStore:
+        return self._bulk or self.store
 
     @classmethod
     def at(cls, url: str, options: Mapping[str, Any] | None = None, *, fsync: bool = True) -> Backend:
@@ -164,7 +176,8 @@ class Backend:
             try:
                 found = await obstore.get_async(self.store, path)
                 return bytes(await found.bytes_async())
-            except FileNotFoundError:
+            except FileNotFoundError as error:
+                await self.check_missing(path, error)
                 return None
 
         content = await self.retry(read, "read", path)
@@ -178,6 +191,20 @@ class Backend:
         if content is not None and self.folder.may_be_lost(path):
             await self.confirm(path)
         return content
+
+    async def check_missing(self, path: str, error: FileNotFoundError) -> None:
+        """Checks a read that found nothing. While a store is down, its gateway may reply 404 to everything.
+
+        Raises:
+            BaseError: The object may exist, so read it again.
+        """
+        if self.folder is None and "status code" in str(error) and not _NO_SUCH_OBJECT.search(str(error)):
+            # A listing can't mistake a 404 for a result.
+            async for page in obstore.list(self.store, prefix=path.rpartition("/")[0], offset=path[:-1]):
+                if any(entry["path"] == path for entry in page):
+                    raise GenericError("Its server replied 404, although the object exists.")
+                if page[-1]["path"] > path:
+                    break
 
     async def confirm(self, path: str) -> None:
         """Makes an existing object durable. Only a local folder needs it; see `LocalFolder.confirm`."""
@@ -199,6 +226,8 @@ class Backend:
             )
 
     async def head(self, path: str) -> ObjectMeta | None:
+        """Reads the size and time of an object. Unlike `get`, it may also return `None` during an outage."""
+
         async def read() -> ObjectMeta | None:
             try:
                 return await obstore.head_async(self.store, path)
@@ -281,11 +310,8 @@ class Backend:
             problem = f"no answer within {CALL_SECONDS:g} seconds. {_TRY_AGAIN}"
         else:
             problem = _explain(error).replace(path, _without_capability(path))
-            cause = _cause_of(error)
-            if self.folder is not None and _errno_of(error) not in _TRANSIENT_DISK_ERRORS:
-                retry_for_seconds = 0.0
-            elif cause is not None:
-                retry_for_seconds = cause.retry_for_seconds
+            is_permanent = self.folder is not None and _errno_of(error) not in _TRANSIENT_DISK_ERRORS
+            retry_for_seconds = 0.0 if is_permanent else seconds_to_retry(error)
         return StoreUnavailable(f"The store could not {verb} {self.display_path(path)}: {problem}", retry_for_seconds)
 
     def url_of(self, path: str) -> str:
@@ -323,11 +349,12 @@ def _folder_for_copies() -> Path:
     return folder
 
 
-def _open_folder(folder: LocalFolder) -> LocalStore:
+def _open_folder(folder: LocalFolder) -> LocalStore | None:
     try:
-        folder.make()
-        return LocalStore(folder.root)
-    except (OSError, BaseError) as error:
+        return folder.open()
+    except ERRORS as error:
+        if is_disk_full(error):
+            return None  # Each read tries again, so this is an outage like any other.
         reason = "It is a file." if isinstance(error, FileExistsError) else _first_line(error)
         raise InvalidParameter(
             f"The store folder {folder.root} can't be used: {reason} Set FLYTE_HITL_STORE to a writable folder."
@@ -411,11 +438,8 @@ _FIX_PERMISSIONS = (
 )
 _FIX_TLS = f"Nothing was lost. Correct {_SERVER}, or make this machine trust the certificate."
 
-_REFUSED_SECONDS = 30.0
-"""How long a store may reject us before we give up. New credentials and restarts take a moment."""
-
-_NO_CREDENTIALS_SECONDS = 60.0
-"""The same for a machine without credentials. A new pod may get them late."""
+_REFUSED_SECONDS = 90.0
+"""How long a store may reject us before we give up. New credentials and restarts may take a minute."""
 
 
 @dataclass(frozen=True)
@@ -445,7 +469,7 @@ _CAUSES = (
         r"token request|/latest/api/token|/metadata/identity/oauth2/token",
         "no credentials were found",
         _FIX_PERMISSIONS,
-        _NO_CREDENTIALS_SECONDS,
+        _REFUSED_SECONDS,
     ),
     _Cause(
         r"redirect without LOCATION|AuthorizationHeaderMalformed",
@@ -474,11 +498,23 @@ _CAUSES = (
 )
 
 _SERVER_URL = re.compile(r"https?://[^/\s,]+")
+_NO_SUCH_OBJECT = re.compile(r"<Code>(NoSuchKey|BlobNotFound)</Code>")
 _ERROR_CODE = re.compile(r"<Code>(\w{1,80})</Code>")
 
 
 def _cause_of(error: Exception) -> _Cause | None:
     return next((cause for cause in _CAUSES if re.search(cause.pattern, str(error))), None)
+
+
+def seconds_to_retry(error: Exception) -> float:
+    """How long an error from a bucket may last before it counts as permanent."""
+    cause = _cause_of(error)
+    return math.inf if cause is None else cause.retry_for_seconds
+
+
+def is_disk_full(error: Exception) -> bool:
+    # `tempfile` hides the reason if it can't write to any folder.
+    return _errno_of(error) in (errno.ENOSPC, errno.EDQUOT) or "No usable temporary directory" in str(error)
 
 
 def _errno_of(error: Exception) -> int | None:
@@ -547,7 +583,7 @@ class LocalFolder:
         self._unsynced_names: set[str] = set()
         self._lookups = Slots(2)  # Each needs a thread, and one answer can name a thousand missing files.
 
-    def make(self) -> None:
+    def open(self) -> LocalStore:
         """Creates the folder if it is missing. Only its owner can read it, because it holds the signing key."""
         self._oldest_parent = next(parent for parent in self.root.parents if parent.exists())
         self.root.parent.mkdir(parents=True, exist_ok=True)
@@ -559,6 +595,7 @@ class LocalFolder:
         # The folder is shared with those who can write to it. Nobody else can read the files.
         mode = self.root.stat().st_mode
         self._mode = 0o777 if mode & stat.S_IWOTH else 0o770 if mode & stat.S_IWGRP else 0o700
+        return LocalStore(self.root)
 
     def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:
         """Writes a file. See `publish` for the parameters and errors."""

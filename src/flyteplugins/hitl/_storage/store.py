@@ -10,12 +10,15 @@ import secrets
 import time
 from collections.abc import AsyncGenerator, Mapping
 from datetime import datetime, timedelta, timezone
-from typing import Any, Generic, Protocol
+from typing import TYPE_CHECKING, Any, Generic, Protocol
 
-from .._core.concurrency import jitter
+from .._core.concurrency import jitter, with_timeout
 from ..errors import DamagedRecord, StoreRefused, StoreUnavailable
 from .objects import RETRY_PAUSES, Backend, ObjectExists
 from .records import Record, RecordT, StoreCheck
+
+if TYPE_CHECKING:
+    from obstore import ObjectMeta
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -32,7 +35,10 @@ _STEP_SECONDS = 1.0
 """A machine's clock that moves this much against the monotonic one was set, or the machine slept."""
 
 _MEASURE_SECONDS = 3.0
-"""How long callers wait for a measurement."""
+"""How long callers wait for a measurement, unless a deadline depends on it."""
+
+_MEASUREMENTS = 3
+"""How often to try for a quick measurement. One may be wrong by as long as it takes."""
 
 CLOCK_PATH = "checks/clock"
 
@@ -128,7 +134,7 @@ class Store:
         return record
 
     async def read_expected(self, path: str, kind: type[RecordT]) -> RecordT | None:
-        """Reads a record that should exist. While a store is down, its gateway may reply 404 to everything."""
+        """Reads a record that should exist. While a server restarts, it may deny that it has any objects."""
         if (record := await self.read(path, kind)) is not None:
             return record
         if self.backend.folder is None and not await self.exists(_CHECK_PATH):
@@ -136,7 +142,7 @@ class Store:
         return await self.read(path, kind)
 
     async def exists(self, path: str) -> bool:
-        return await self.backend.head(path) is not None
+        return await self.backend.get(path) is not None
 
     async def overwrite(self, path: str, record: Record) -> None:
         """Writes a record, whether or not there is one. Use `create` for records that only one writer may write."""
@@ -245,10 +251,9 @@ class StoreClock:
         self._next_sync = -math.inf
         self._lead = self._lead_now()
         self._is_known = False
-        self._failing_since = math.inf
 
     def now(self) -> datetime:
-        return self._machine.now() + self._difference
+        return self._machine.now() + self._difference - self._step_since(self._lead)
 
     async def sync(self, *, is_required: bool = False) -> None:
         """Measures the difference to the store's clock, unless that was done in the last five minutes.
@@ -259,25 +264,18 @@ class StoreClock:
         Args:
             is_required: Whether an outage raises `StoreUnavailable` if the difference is unknown.
         """
-        lead = self._lead_now()
-        if abs(lead - self._lead) > _STEP_SECONDS:
-            # Right away, for others who need the time while this measures.
-            self._difference -= timedelta(seconds=lead - self._lead)
-            self._lead, self._next_sync, self._is_known = lead, -math.inf, False
+        if step := self._step_since(self._lead):
+            self._lead, self._difference = self._lead_now(), self._difference - step
+            self._next_sync, self._is_known = -math.inf, False
         must_measure = is_required and not self._is_known
         if time.monotonic() < self._next_sync and not must_measure:
             return
         # Before the first `await`, so that concurrent calls don't all measure.
         self._next_sync = time.monotonic() + _RETRY_SECONDS
         try:
-            self._difference = await asyncio.wait_for(self._measure(), None if must_measure else _MEASURE_SECONDS)
-            self._next_sync, self._is_known = time.monotonic() + _SYNC_SECONDS, True
-            self._lead, self._failing_since = self._lead_now(), math.inf
+            await (self._measure() if must_measure else with_timeout(_MEASURE_SECONDS, self._measure()))
         except (StoreUnavailable, asyncio.TimeoutError) as error:
-            self._failing_since = min(self._failing_since, time.monotonic())
-            # If the store never allows this write, use the machine's clock before the caller stops retrying.
-            patience = error.retry_for_seconds / 2 if isinstance(error, StoreUnavailable) else 0
-            if must_measure and time.monotonic() - self._failing_since < patience:
+            if must_measure:
                 raise
             logger.debug("Could not read the store's clock: %s", error)
 
@@ -285,22 +283,44 @@ class StoreClock:
         """How far the machine's clock is ahead of the monotonic one, which can't be set."""
         return self._machine.now().timestamp() - time.monotonic()
 
-    async def _measure(self) -> timedelta:
-        """The smallest difference that explains the store's timestamp of an object written just now."""
-        lead, started = self._lead_now(), self._machine.now()
-        await self._store.write_bytes(CLOCK_PATH)
-        ended = self._machine.now()
-        meta = await self._store.backend.head(CLOCK_PATH)
-        if abs(self._lead_now() - lead) > _STEP_SECONDS:  # The clock was set in the meantime.
-            return await self._measure()
-        if meta is None:
-            return self._difference  # Someone has just deleted it.
-        written = meta["last_modified"]
-        # Stores truncate timestamps to whole seconds.
-        least, most = written - ended, written + timedelta(seconds=1) - started
-        if least <= timedelta() <= most:
-            return timedelta()
-        return least if least > timedelta() else most
+    def _step_since(self, lead: float) -> timedelta:
+        """How far the machine's clock was set since it had this lead."""
+        step = self._lead_now() - lead
+        return timedelta(seconds=step if abs(step) > _STEP_SECONDS else 0)
+
+    async def _measure(self) -> None:
+        """Finds the smallest difference that explains the store's timestamp of an object written just now."""
+        for tries_left in reversed(range(_MEASUREMENTS)):
+            lead, started = self._lead_now(), self._machine.now()
+            meta = await self._touch()
+            ended = self._machine.now()  # Not before the read: another process may have written the object again.
+            is_slow = (ended - started).total_seconds() > _MEASURE_SECONDS
+            if meta is None or self._step_since(lead) or (is_slow and tries_left):
+                continue
+            written = meta["last_modified"]
+            # Stores truncate timestamps to whole seconds.
+            least, most = written - ended, written + timedelta(seconds=1) - started
+            self._lead, self._difference, self._is_known = lead, max(least, min(most, timedelta())), True
+            self._next_sync = time.monotonic() + (0 if is_slow else _SYNC_SECONDS)
+            return
+        raise StoreUnavailable(f"The clock of the store {self._store.url} can't be read. Try again in a moment.")
+
+    async def _touch(self) -> ObjectMeta | None:
+        try:
+            await self._store.write_bytes(CLOCK_PATH)
+        except StoreUnavailable as error:
+            if error.retry_for_seconds == math.inf:
+                raise
+        else:
+            return await self._store.backend.head(CLOCK_PATH)
+        # The store may only allow new objects.
+        path = f"{CLOCK_PATH}-{new_nonce()}"
+        with contextlib.suppress(ObjectExists):
+            await self._store.backend.put(path, b"", "create", is_durable=False)
+        meta = await self._store.backend.head(path)
+        with contextlib.suppress(StoreUnavailable):
+            await self._store.delete(path)
+        return meta
 
 
 class AppendOnlyLog(Generic[RecordT]):

@@ -117,7 +117,7 @@ class Conditions:
 
     async def _find_or_create(self, action: str, link: FormLink, reasons: Sequence[str]) -> Phase | None:
         """Returns the phase of a condition, or `None` if the question doesn't need one anymore."""
-        request, now = link.request, self._service.clock.now()
+        request, now = link.request, await self._service.now(is_required=link.request.deadline is not None)
         if self._exiting.is_set() or request.is_past_deadline(now) or await self._service.response(request):
             return None
         if earlier := await self._flyte.get(action):

@@ -140,9 +140,12 @@ class _Recipient:
         sent_at = await self._deliver(link, "message")
         if remind_after is not None:
             # In steps, because timers stop while a laptop sleeps.
-            while (left := remind_after - (self._service.clock.now() - sent_at).total_seconds()) > 0:  # noqa: ASYNC110
+            while (left := remind_after - (await self._now() - sent_at).total_seconds()) > 0:  # noqa: ASYNC110
                 await asyncio.sleep(min(left, 60))
             await self._deliver(link, "reminder")
+
+    async def _now(self) -> datetime:
+        return await _retry(partial(self._service.now, is_required=True))
 
     async def _hash(self) -> str:
         """Names the recipient in the store. If the app has moved, the name changes, and people get the new links."""
@@ -198,7 +201,7 @@ class _Recipient:
                 return False
         except DamagedRecord:
             return False  # `wait` reports it. The other questions of the message still go out.
-        is_late = request.is_past_deadline(self._service.clock.now())
+        is_late = request.is_past_deadline(await self._now())
         return not is_late and not await _sent_at(self._service, request, recipient, kind)
 
     async def _send(self, links: list[FormLink], kind: DeliveryKind, reached: list[object]) -> SendResult:
