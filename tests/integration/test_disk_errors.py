@@ -13,10 +13,14 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+import pandas as pd
+import polars as pl
 import pytest
+from flyte.io import File
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import StoreUnavailable
+from tests.support.cli import COMMAND, cli_environment
 
 pytestmark = pytest.mark.asyncio
 
@@ -170,3 +174,49 @@ async def test_a_long_answer_can_be_sent_again_if_the_temporary_folder_is_full(
     body = {"request_id": event.request_id, "response_path": event.response_path, "value": "x" * 90_000}
     async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
         assert (await client.post(event.api_url, json=body)).status_code == 503
+
+
+def no_space(*_: object, **__: object) -> None:
+    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+async def test_the_folder_of_the_store_is_created_once_there_is_room(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as full:
+        full.setattr(Path, "mkdir", no_space)
+        asking = asyncio.ensure_future(hitl.new_event.aio("first", data_type=int))
+        await asyncio.wait({asking}, timeout=0.2)
+
+    assert await (await asking).status.aio() == "pending"
+    assert stat.S_IMODE(os.stat(store).st_mode) == 0o700
+
+
+async def test_tables_and_local_files_are_shown_without_a_temporary_folder(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    show = [pd.DataFrame({"ä": [1]}), pl.DataFrame({"ä": [1]}), pl.DataFrame({"ä": [[1]]}), File(path=__file__)]
+    before = await hitl.new_event.aio("shown", data_type=int, show=show, idempotency_key="same")
+    monkeypatch.setattr("tempfile.mkdtemp", no_space)
+
+    event = await hitl.new_event.aio("shown", data_type=int, show=show, idempotency_key="same")
+
+    assert event.request_id == before.request_id
+
+
+WARNS = """
+import logging, flyteplugins.hitl as hitl
+hitl.new_event("logged", data_type=int)
+logging.getLogger("flyteplugins.hitl").warning("The store is back.")
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="uses /dev/full")
+@pytest.mark.parametrize(
+    ("command", "code"), [((sys.executable, "-c", WARNS), 0), ((*COMMAND, "list"), 6)], ids=["script", "command"]
+)
+async def test_a_full_log_does_not_change_the_exit_code(command: tuple[str, ...], code: int, store: Path) -> None:
+    environment = cli_environment(FLYTE_HITL_STORE=str(store))
+    process = await asyncio.create_subprocess_exec("sh", "-c", '"$@" >/dev/full 2>&1', "sh", *command, env=environment)
+
+    assert await process.wait() == code

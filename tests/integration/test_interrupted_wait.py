@@ -102,3 +102,14 @@ async def test_a_question_with_a_key_stays_open_for_the_next_script(
     await asyncio.to_thread(process.exit)
 
     assert not stored("responses")
+
+
+async def test_an_interrupted_question_is_closed_after_an_outage(
+    proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.01)
+    proxy.fail(matching("GET", "/requests/"), Fault.status(403))
+
+    await interrupt("waiting", proxy)
+
+    await until_stored("responses", b"run_ended")

@@ -13,6 +13,7 @@ import pytest
 
 import flyteplugins.hitl as hitl
 from tests.promises.events import send_json
+from tests.support import cli
 from tests.support.apps import running_app
 from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
 from tests.support.records import SOME_TIME, read_record, write_record
@@ -123,3 +124,20 @@ async def test_an_answer_to_another_process_is_noticed_at_any_poll_interval(
 
             assert (await asyncio.to_thread(send_json, event, number)).status_code == 200
             assert (await asyncio.wait_for(wait, MAX_SECONDS)).value == number
+
+
+async def test_the_command_line_keeps_waiting_for_a_validation(
+    proxy: FaultProxy, caplog: pytest.LogCaptureFixture
+) -> None:
+    def is_saved() -> bool:
+        return any("/doorbells/" in path for _, path in proxy.requests)
+
+    event = await ask(validate=lambda hours: True)
+    proxy.fail(lambda _, path, __: "/responses/" in path and is_saved(), Fault.status(403))
+    arguments = ("answer", event.request_id, "7", "--wait")
+    answering = asyncio.create_task(asyncio.to_thread(cli.hitl, *arguments, store=os.environ["FLYTE_HITL_STORE"]))
+    while not answering.done() and "read the result" not in caplog.text:  # noqa: ASYNC110
+        await asyncio.sleep(0.02)
+
+    assert await asyncio.wait_for(event.wait.aio(), MAX_SECONDS) == 7
+    assert (await answering).code == 0

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import logging
+import os
 import re
 import reprlib
+import sys
 import traceback
+from contextlib import suppress
 from typing import TextIO
 
 _JOINERS = "\u200c\u200d"
@@ -77,6 +80,16 @@ def invisible_characters(text: str) -> set[str]:
     """Finds characters that readers can't see, except line breaks, tabs, and joiners in emoji and other scripts."""
     rest = re.sub(rf"\r?\n|\t|(?<=[^\0-\x7f\ufe0f{_JOINERS}])\ufe0f?[{_JOINERS}]?", "", text)
     return {each for each in set(rest) if not each.isprintable() or re.match(_BLANK, each)}
+
+
+def flush_stderr() -> None:
+    """Discards standard error if it can't be written. Otherwise, Python would exit with status 120."""
+    with suppress(AttributeError, ValueError):  # It is missing, closed, or not a file.
+        try:
+            sys.stderr.flush()
+        except OSError:
+            with open(os.devnull, "wb") as nowhere:
+                os.dup2(nowhere.fileno(), sys.stderr.fileno())
 
 
 def encodable(text: str, stream: TextIO | None) -> str:

@@ -30,8 +30,8 @@ from .._flyte.runs import EndedRuns
 from .._forms.answer_spec import AnswerSpec
 from .._storage.records import CheckedEndpoint, Endpoint, Request, Response
 from .._storage.store import Store, new_nonce
-from .._text import clean_line
-from ..errors import AppUnavailable, HitlError
+from .._text import clean_line, flush_stderr
+from ..errors import AppUnavailable, HitlError, StoreUnavailable
 from .notifications import Notifier
 from .terminal import format_outcome, format_question_for_log, print_message, terminal
 
@@ -103,7 +103,10 @@ class RequestTracker:
         with self._lock:
             requests = tuple(self._open.values())
         if requests:
-            closing = asyncio.gather(*(self._close(request) for request in requests), return_exceptions=True)
+            # If the store is unavailable, a request ends at its deadline, or the next attempt finds it.
+            closing = asyncio.gather(
+                *(self._close(request, is_exiting=True) for request in requests), return_exceptions=True
+            )
             await asyncio.wait({closing}, timeout=_CLOSING_SECONDS)
 
     def _release(self, request_id: str) -> None:
@@ -124,19 +127,22 @@ class RequestTracker:
         with self._lock:
             request = self._open[request_id] if self._is_abandoned(request_id) else None
         if request is not None:
-            run_sync(self._close(request))
+            with contextlib.suppress(HitlError):
+                try:
+                    run_sync(self._close(request, is_exiting=False))
+                except StoreUnavailable:
+                    self._release(request_id)  # Tries again later.
 
-    async def _close(self, request: Request) -> None:
+    async def _close(self, request: Request, *, is_exiting: bool) -> None:
         if leave_request(request.request_id):
             return  # Another run with the same name is waiting for it.
-        # If the store is unavailable, the request ends at its deadline, or the next attempt finds it.
-        with contextlib.suppress(HitlError):
-            if request.request_id in self._cancelled:
-                # Raises if it was never stored. An outcome would then cancel the question of the next run.
-                request = await self._service.request(request.request_id)
-            check = None if request.process else await self._service.latest_check(request)
-            if check is not None and check.is_open:
-                return  # The app has promised to keep this answer. The next run will find and check it.
+        if request.request_id in self._cancelled:
+            # Raises if it was never stored. An outcome would then cancel the question of the next run.
+            request = await self._service.request(request.request_id)
+        check = None if request.process else await self._service.latest_check(request)
+        if check is not None and check.is_open:
+            return  # The app has promised to keep this answer. The next run will find and check it.
+        if is_exiting or self._is_abandoned(request.request_id):  # A retry may have asked it again by now.
             await self._service.end(request)
 
 
@@ -381,6 +387,7 @@ class ProcessRuntime(Runtime):
             self._app.stop()
         if self._open_requests.are_closed():
             delete_process_lock()
+        flush_stderr()
         _end_by_sigint_after_ctrl_c()
 
 

@@ -6,6 +6,7 @@ import asyncio
 import sys
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -16,6 +17,7 @@ from .._core.types import Channel
 from .._events.answers import Check, Submission, cannot_cancel_error, format_errors, local_responder
 from .._events.links import Credentials
 from .._events.uploads import file_field
+from .._events.waiter import Retries
 from .._forms.choices import VARIANT
 from .._forms.field_type import FormEntries, FormField, FormRow, path_of
 from .._forms.files import FileField
@@ -179,13 +181,14 @@ async def _wait_for_check(session: Session, request: Request, check: Check) -> R
     """Waits until the workflow has accepted an answer. Raises `InvalidAnswer` if it is rejected."""
     pending_answers = session.service.pending_answers(request)
     session.output.note("Answer saved. Waiting for the workflow to check it.")
+    retry = partial(Retries().call, goal="read the result")
     while True:
-        outcome = await session.service.settle(request)
+        outcome = await retry(partial(session.service.settle, request))
         if outcome is not None:
             if outcome.nonce == check.response.nonce:
                 return outcome
             raise RequestClosed("Your answer wasn't accepted: the question was closed before it was checked.", outcome)
-        latest = await pending_answers.check(check.number)
+        latest = await retry(partial(pending_answers.check, check.number))
         if latest is not None and not latest.is_open:
             raise InvalidAnswer(*latest.errors)
         await asyncio.sleep(_CHECK_INTERVAL_SECONDS)

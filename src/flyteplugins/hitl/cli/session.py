@@ -24,7 +24,7 @@ from .._events.answers import format_errors
 from .._events.service import Service
 from .._flyte.context import open_store
 from .._storage.objects import folder_at
-from .._text import clean, clean_line, encodable
+from .._text import clean, clean_line, encodable, flush_stderr
 from ..errors import (
     BodyTooLarge,
     HitlError,
@@ -143,7 +143,12 @@ def print_error(error: Mapping[str, Any] | str) -> None:
 
 
 def _print(text: str, stream: TextIO) -> None:
-    click.echo(encodable(text, stream), file=stream)
+    try:
+        click.echo(encodable(text, stream), file=stream)
+    except OSError:
+        if stream is not sys.stderr:
+            raise
+        flush_stderr()  # A lost message must not change the result or the exit code.
 
 
 def _is_terminal(stream: TextIO | None) -> bool:
