@@ -14,7 +14,7 @@ from typing import Any, Literal
 import pytest
 from connectrpc.code import Code
 from markdown_it import MarkdownIt
-from pydantic import SecretStr
+from pydantic import BaseModel, SecretStr
 
 import flyteplugins.hitl as hitl
 from tests.support.cli import hitl as command
@@ -157,6 +157,16 @@ def test_a_rejected_answer_is_asked_again_with_the_reason(task: Task) -> None:
         task.condition(event, 3).signal("2030-01-01")
 
         assert waiting.result() == date(2030, 1, 1)
+
+
+def test_an_answer_that_is_too_large_is_asked_again(task: Task) -> None:
+    class Letter(BaseModel):
+        lines: list[int] = [0] * 1000
+
+    event = task.ask(list[Letter])
+    task.condition(event).signal(str([{}] * 600))
+
+    assert "too many values" in task.condition(event, 2).spec.prompt
 
 
 def test_flyte_is_no_way_around_the_sign_in(task: Task, monkeypatch: pytest.MonkeyPatch) -> None:

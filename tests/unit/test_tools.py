@@ -14,6 +14,7 @@ from typing import Annotated, Any
 import flyte
 import pytest
 from flyte.ai import agents
+from flyte.io import File
 from pydantic import AfterValidator, BaseModel, Field, SecretStr
 
 import flyteplugins.hitl as hitl
@@ -431,3 +432,12 @@ def test_an_accepted_edit_is_not_validated_again() -> None:
 
     with answers({"tip": edited(amount=0.001)}):
         assert tip(1.0) == 0
+
+
+def test_a_tool_can_take_a_file_or_text() -> None:
+    @hitl.requires_approval
+    def summarize(source: File | str) -> str:
+        return str(source)
+
+    with answers({"summarize": True}):
+        assert summarize("notes") == "notes"

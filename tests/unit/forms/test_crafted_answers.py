@@ -6,15 +6,30 @@ import itertools
 from collections import namedtuple
 from datetime import timedelta
 from decimal import Decimal
-from typing import Annotated, Any
+from enum import Enum
+from typing import Annotated, Any, Literal, NamedTuple
 from uuid import UUID
 
 import pytest
 from flyte.io import File
-from pydantic import AnyUrl, BaseModel, EmailStr, Field, FilePath, JsonValue
+from pydantic import (
+    AnyUrl,
+    BaseModel,
+    Discriminator,
+    EmailStr,
+    Field,
+    FilePath,
+    Json,
+    JsonValue,
+    RootModel,
+    SecretStr,
+    Tag,
+)
 from pydantic.json_schema import SkipJsonSchema
 
 from flyteplugins.hitl._forms import validation
+from flyteplugins.hitl._forms.containers import review_schema
+from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.validation import InvalidValue
 from flyteplugins.hitl.errors import BodyTooLarge, UnsupportedType
 from tests.unit.answer_types import AnswerForm
@@ -36,6 +51,31 @@ class Open(BaseModel, extra="allow", populate_by_name=True):
     is_admin: SkipJsonSchema[bool] = False
 
 
+class Scan(BaseModel):
+    ok: Literal[True]
+    kind: Literal["scan"]
+    file: File
+
+
+class Login(BaseModel, str_min_length=2):
+    ok: Literal[True]
+    kind: Literal["login"]
+    password: SecretStr
+
+
+class Refusal(BaseModel, validate_default=True):
+    ok: Literal[False]
+    reason: str = Field("", min_length=1)
+
+
+class Page(NamedTuple):
+    file: File
+
+
+class Color(Enum):
+    RED = "red"
+
+
 class Tree(BaseModel):
     left: Tree | None = None
     right: Tree | None = None
@@ -49,6 +89,7 @@ class Tree(BaseModel):
         (set[frozenset[int]], [[each] for each in SAME_HASH]),
         (set[tuple[int, ...]], list(map(list, itertools.product([-1, -2], repeat=7)))),
         (set[Box], [{"content": each} for each in SAME_HASH]),
+        (dict[int, Any], {str(each): 1 for each in SAME_HASH}),
         (dict[int, int], {str(each): 1 for each in SAME_HASH}),
         (dict[UUID, int], {str(UUID(int=each)): 1 for each in SAME_HASH}),
     ],
@@ -98,6 +139,7 @@ def test_rows_cannot_repeat_a_long_description_without_limit() -> None:
         pytest.param(dict[str, list[int]], {"k" * 100_000: [1] * 400}, id="each error would copy the key"),
         pytest.param(AnyUrl, "http://" + "".join(map(chr, range(0x4E00, 0x4E00 + 990))), id="invalid once normalized"),
         pytest.param(set[Decimal | None], ["1", "1.0"], id="equal in Python"),
+        pytest.param(dict[Literal["a", "b"], Any], {"c": 1}, id="a key of any value"),
         pytest.param(Open, {"count": "x"}, id="another name of a field"),
         pytest.param(Open, {"is_admin": True}, id="a hidden field"),
     ],
@@ -112,6 +154,8 @@ def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: ob
         (set[Box], [{"content": []}]),
         (set[int | list[int]], [[1]]),
         (timedelta | int, -86_399_999_913_601),
+        (Login, {"password": "x"}),
+        (Refusal, {}),
         (list[FilePath], ["x" * 300]),
     ],
 )
@@ -129,7 +173,16 @@ def test_an_edit_may_have_another_shape_than_the_initial_value() -> None:
 
 
 @pytest.mark.parametrize(
-    "data_type", [File | JsonValue, list[File] | list[dict[str, str]], File | list[File], File | str]
+    "data_type",
+    [
+        File | JsonValue,
+        list[File] | list[dict[str, str]],
+        File | list[File],
+        File | str,
+        Page | dict[str, Any],
+        Scan | RootModel[dict[str, Any] | int],
+        Annotated[Annotated[Scan, Tag("a")] | Annotated[Open, Tag("b")], Discriminator(lambda value: "a")],
+    ],
 )
 def test_unions_in_which_other_values_reach_a_file_are_not_supported(data_type: Any) -> None:
     with pytest.raises(UnsupportedType, match="Files can't be told apart"):
@@ -138,3 +191,25 @@ def test_unions_in_which_other_values_reach_a_file_are_not_supported(data_type: 
 
 def test_text_can_take_the_place_of_a_list_of_files() -> None:
     assert AnswerForm(list[File] | str | None).get("later") == "later"
+
+
+@pytest.mark.parametrize("data_type", [Annotated[Scan, Json], Annotated[Login, Json], Literal[Color.RED]])
+def test_types_that_the_app_would_read_differently_are_not_supported(data_type: Any) -> None:
+    with pytest.raises(UnsupportedType):
+        AnswerForm(data_type)
+
+
+def test_nested_unions_with_tags_protect_files_and_secrets() -> None:
+    inner = Annotated[Scan | Login, Field(discriminator="kind")]
+    form = AnswerForm(Annotated[inner | Refusal, Field(discriminator="ok")])
+    login = form.parse_json({"ok": True, "kind": "login", "password": "hunter2"})
+
+    assert "file" in form.errors({"ok": True, "kind": "scan", "file": {"path": "/etc/passwd"}})
+    assert "hunter2" not in str(form.form.mask_secrets(login))
+    assert form.parse_form({**dict(form.form.fill(login)), "value.true.login.password": "hunter2"}) == login
+
+
+def test_each_item_of_a_review_adds_time_for_formats(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(validation, "_FORMAT_SECONDS", 0)
+    form = Form(review_schema(AnswerForm(Decimal).answer.schema, 2000, allow_partial=False))
+    assert form.parse_json(["1"] * 2000) == ["1"] * 2000

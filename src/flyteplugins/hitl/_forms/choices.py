@@ -496,9 +496,11 @@ class UnionType(FieldType):
         if not mapping:
             return {str(number): self.child(schema) for number, schema in enumerate(schemas)}
         # Pydantic sorts the tags. Restore the author's order.
-        order = [*(schema.get("$ref") for schema in schemas), *mapping.values()]
+        order = [*(schema.get("$ref", schema) for schema in schemas), *mapping.values()]
         tags = sorted(mapping, key=lambda tag: order.index(mapping[tag]))
-        return {str(tag): self.child({"$ref": mapping[tag]}) for tag in tags}
+        # For a nested union, the mapping has its schema instead of a reference.
+        targets = {tag: {"$ref": each} if isinstance(each, str) else each for tag, each in mapping.items()}
+        return {str(tag): self.child(targets[tag]) for tag in tags}
 
     @property
     def tag_name(self) -> str | None:
@@ -517,11 +519,11 @@ class UnionType(FieldType):
         if self.tag_name is None:
             return self._first_match(value)
         content = as_object(value)
-        tag = content.get(self.tag_name)
-        if str(tag) not in self.variants:
-            given = f"Its `{self.tag_name}` is {describe(tag)}."
+        key = self._key_of(content)
+        if key is None:
+            given = f"Its `{self.tag_name}` is {describe(content.get(self.tag_name))}."
             raise InvalidValue(f"{given} Send one of {join_words(list(self.variants))}.")
-        return self.variants[str(tag)].parse_json(content)
+        return self.variants[key].parse_json(content)
 
     def entries(self, value: JsonValue, name: str) -> Iterator[Pair]:
         key = self._key_of(value)
@@ -579,8 +581,9 @@ class UnionType(FieldType):
     def _key_of(self, value: JsonValue) -> str | None:
         """Returns the key of the type that a stored value has."""
         if self.tag_name is not None:
-            key = str(value.get(self.tag_name) if isinstance(value, dict) else None)
-            return key if key in self.variants else None
+            tag = members_of(value).get(self.tag_name)
+            # Depending on its version, pydantic writes `True` or `true`.
+            return next((key for key in (str(tag), json.dumps(tag)) if key in self.variants), None)
         keys = [key for key, child in self.variants.items() if _may_be(child.node, value)]
         if len(keys) > 1:  # Only parse if needed, since each level of nesting does it again.
             # An encrypted secret may exceed the limits of its type, so that nothing accepts it.

@@ -44,6 +44,7 @@ from .validation import (
     parse_items,
     read_json,
     sorted_json,
+    validation_budget,
 )
 
 MAX_ROWS = 2_000
@@ -596,6 +597,7 @@ _PARTIAL = "x-partial"
 _MAX_COUNTED = 12
 """A summary counts up to this many different decisions."""
 _MAX_EXAMPLES = 20
+_FORMAT_SECONDS_PER_ITEM = 0.001
 
 
 def review_schema(decision: Mapping[str, Any], count: int, *, allow_partial: bool) -> dict[str, Any]:
@@ -628,6 +630,12 @@ class ReviewType(ListType):
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         raise InvalidValue("A review is answered item by item. Open its page, or send the whole list as JSON.")
+
+    def parse_json(self, value: object) -> JsonValue:
+        with validation_budget() as validation:
+            # Decisions that were saved one by one must also pass together.
+            validation.format_seconds -= self.node.min_count * _FORMAT_SECONDS_PER_ITEM
+            return super().parse_json(value)
 
     def entries(self, value: JsonValue, name: str) -> Iterator[Pair]:
         return iter(())

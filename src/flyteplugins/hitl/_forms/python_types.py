@@ -29,7 +29,7 @@ from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, CustomType, Upload, c
 from .._text import first_line
 from ..errors import UnsupportedType
 from .field_type import field_type_of
-from .scalars import SCHEMES, iso_duration
+from .scalars import SCHEMES, SECRET_FORMAT, iso_duration
 from .validation import CASE, ENGINE, FLAGS, STRIP, InvalidValue, Node, Schema, subschemas
 
 _HARMLESS_EXTRAS = frozenset({"title", "description", "examples", "deprecated", "readOnly", "writeOnly"})
@@ -49,7 +49,7 @@ _KNOWN_RULES = """
     lt gt min_length max_length fail_fast type ref metadata serialization strict schema config cls cls_name expected
     members sub_type missing items_schema variadic_item_index keys_schema values_schema choices auto_collapse mode
     discriminator custom_error_type custom_error_message custom_error_context default default_factory
-    default_factory_takes_data on_error validate_default copy_default fields computed_fields extra_behavior
+    default_factory_takes_data on_error copy_default fields computed_fields extra_behavior
     extras_schema from_attributes generic_origin revalidate_instances frozen root_model post_init slots model_name
     dataclass_name collect_init_only total name kw_only init required validation_alias serialization_alias
     serialization_exclude serialization_exclude_if json_schema python_schema lax_schema strict_schema definitions
@@ -57,7 +57,7 @@ _KNOWN_RULES = """
 """
 _KNOWN_CONFIG = """
     title extra_fields_behavior typed_dict_total from_attributes loc_by_alias validate_by_alias validate_by_name
-    populate_by_name serialize_by_alias revalidate_instances validate_default strict str_max_length str_min_length
+    populate_by_name serialize_by_alias revalidate_instances strict str_max_length str_min_length
     str_strip_whitespace str_to_lower str_to_upper regex_engine coerce_numbers_to_str allow_inf_nan
     ser_json_timedelta ser_json_temporal ser_json_bytes ser_json_inf_nan val_json_bytes hide_input_in_errors
     validation_error_cause cache_strings
@@ -145,12 +145,16 @@ class AnswerSchema(GenerateJsonSchema):
 
     def generate_inner(self, schema: Any) -> Schema:
         self._depth += 1
-        answer = super().generate_inner(schema)
-        self._depth -= 1
+        try:
+            answer = super().generate_inner(schema)
+        finally:  # `SkipJsonSchema` works by raising an error.
+            self._depth -= 1
         if schema["type"] in ("date", "time", "datetime", "timedelta", "decimal"):
             limits = {keyword: schema.get(name) for name, keyword in _LIMIT_KEYWORDS.items()}
             answer |= {keyword: _limit_as_text(limit) for keyword, limit in limits.items() if limit is not None}
-        if _has_hidden_rules(schema, answer):
+        # A model's limits for text also apply to secrets and email addresses, but their schemas don't say so.
+        limits_text = self._config.str_min_length or self._config.str_max_length
+        if _has_hidden_rules(schema, answer) or (limits_text and answer.get("format") in CHECKED_FORMATS):
             self.needs_workflow = True
         custom_type = (schema.get("metadata") or {}).get(CUSTOM_TYPE)
         if custom_type is not None:
@@ -160,11 +164,12 @@ class AnswerSchema(GenerateJsonSchema):
         if not self._depth:
             # The references of recursive types can be resolved only at the end.
             for union in self._unions:
-                variants = [self.resolve_ref_schema(each) for each in union.get("anyOf", ())]
-                _check_union(variants)
-                self._check_files(variants)
+                _check_union([self.resolve_ref_schema(each) for each in union.get("anyOf", ())])
                 # Pydantic also tries to read the other types as durations, and gives up if one is too long.
                 self.needs_workflow |= any(each.get("format") == "duration" for each in self._parts(union, set()))
+            for part in self._parts(answer, set()):
+                self._check_files(part)
+                self._check_json_text(part)
             # Python can't put lists and dicts into a set, and classes decide which of their objects are equal.
             parts = (part for items in self._set_items for part in self._parts(items, set()))
             self.needs_workflow |= any(map(_may_be_unhashable, parts))
@@ -179,10 +184,27 @@ class AnswerSchema(GenerateJsonSchema):
                 seen.add(part["$ref"])
                 yield from self._parts(self.resolve_ref_schema(part), seen)
 
-    def _check_files(self, variants: list[Schema]) -> None:
+    def _variants(self, schema: Schema) -> list[Schema]:
+        """The types of a union and of the unions in it, except `None`. Those with a tag count as one object."""
+        schema = self.resolve_ref_schema(schema)
+        if "discriminator" in schema:
+            return [{**schema, "type": "object"}]
+        if members := schema.get("anyOf") or schema.get("oneOf"):
+            return [each for member in members for each in self._variants(member)]
+        return [] if schema.get("type") == "null" else [schema]
+
+    def _check_json_text(self, schema: Schema) -> None:
+        """The app sees `Json[...]` as text. It wouldn't check the paths of files in it, or encrypt secrets."""
+        for part in self._parts(schema.get("contentSchema", {}), set()):
+            if part.get(KIND) == "file" or part.get("format") == SECRET_FORMAT or "contentSchema" in part:
+                raise UnsupportedType("`Json[X]` can't contain files, secrets or more `Json`. Ask for `X` itself.")
+
+    def _check_files(self, schema: Schema) -> None:
         """Checks that no other type of a union can pass for a file. Its sender could choose the file's path."""
-        for one, other in permutations(variants, 2):
-            is_alike = _is_any_json(other) or one.get("type") == other.get("type") == "array"
+        for one, other in permutations(self._variants(schema), 2):
+            # Pydantic also reads a `NamedTuple` from an object.
+            types = ("array", "object") if "prefixItems" in one else (one.get("type"),)
+            is_alike = _is_any_json(other) or other.get("type") in types
             has_file = any(part.get(KIND) == "file" for part in self._parts(one, set()))
             # Pydantic tries each type, and Flyte's `File` crashes on anything but an object.
             if (is_alike and has_file) or one.get(KIND) == "file":
@@ -243,6 +265,14 @@ class AnswerSchema(GenerateJsonSchema):
         answer["enum"] = [member.value for member in members]
         answer.pop("const", None)
         return answer
+
+    def literal_schema(self, schema: Any) -> Schema:
+        for option in schema["expected"]:
+            if isinstance(option, Enum) and option != option.value:
+                raise UnsupportedType(
+                    f"Pydantic can't read `Literal[{option}]` from JSON. Derive the enum from `str` or `int`, too."
+                )
+        return super().literal_schema(schema)
 
     def bytes_schema(self, schema: Any) -> Schema:
         raise UnsupportedType("People can't type `bytes`. Ask for a `flyte.io.File`.")

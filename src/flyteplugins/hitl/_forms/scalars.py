@@ -11,13 +11,15 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
+from functools import cached_property
 from typing import ClassVar, TypeVar
 
 from pydantic import JsonValue
 from pydantic_core import SchemaValidator, core_schema
 
+from .._core.types import KEYS
 from .._text import quoted
-from .field_type import FieldContext, FormattedValue, FormEntries, FormField, Pair, TextType, nested_name
+from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair, TextType, nested_name
 from .validation import (
     CASE,
     STRIP,
@@ -378,6 +380,8 @@ class JsonType(TextType):
         return self.parse_json(value)
 
     def parse_json(self, value: object) -> JsonValue:
+        if KEYS in self.node and self.node[KEYS] != {"type": "string"}:  # Such as `dict[int, Any]`.
+            return self._as_map.parse_json(value)
         content: JsonValue = value  # type: ignore[assignment]  # It came out of a JSON parser.
         try:
             json.dumps(content, ensure_ascii=False, allow_nan=False).encode()
@@ -393,6 +397,10 @@ class JsonType(TextType):
                 raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
             check_count(self.node, len(content))
         return content
+
+    @cached_property
+    def _as_map(self) -> FieldType:
+        return self.child({**self.node.schema, "additionalProperties": {}})
 
     def to_text(self, value: JsonValue) -> str:
         # Indenting a deeply nested value can make it 100 times as long.

@@ -81,10 +81,13 @@ class Parameters:
 
     def coerce(self, name: str, value: Any) -> Any:
         """Converts an argument to its type. Some frameworks pass the model's JSON as it is."""
-        if value is self._parameters[name].default:
+        hint = self._hints.get(name, Any)
+        # Pydantic would try the other types of the union too, and Flyte's `File` crashes on text.
+        is_text = type(value) is str and get_origin(hint) in (Union, UnionType) and str in get_args(hint)
+        if is_text or value is self._parameters[name].default:
             return value
         try:
-            adapter: TypeAdapter[Any] = TypeAdapter(to_pydantic_type(self._hints.get(name, Any)))
+            adapter: TypeAdapter[Any] = TypeAdapter(to_pydantic_type(hint))
             with contextlib.suppress(ValidationError):
                 if type(adapter.validate_python(value, strict=True)) is type(value):
                     return value

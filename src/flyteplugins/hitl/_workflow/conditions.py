@@ -40,7 +40,7 @@ from .._forms.choices import has_plain_labels
 from .._forms.form import Form
 from .._storage.records import Request, Response
 from .._text import clean, clean_line, truncate
-from ..errors import DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
+from ..errors import BodyTooLarge, DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
 from .terminal import format_call, parse_text, why_not_shown
 
 logger = logging.getLogger("flyteplugins.hitl")
@@ -157,6 +157,8 @@ class Conditions:
                 result = await self._service.pending_answers(request).check(result.number) or result
         except InvalidAnswer as error:
             return format_errors(error.errors)
+        except BodyTooLarge as error:
+            return [error.detail]
         except RequestClosed:
             logger.warning("An answer to “%s” in Flyte came too late, so it doesn't count.", request.question.name)
         return ()
