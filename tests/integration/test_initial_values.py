@@ -8,7 +8,7 @@ from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from functools import cached_property
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, cast
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -273,7 +273,7 @@ def test_changing_a_value_later_does_not_change_the_answer() -> None:
         (date, np.datetime64("2026-01-31"), DAY),
         (list[float], np.array([1.5, 2]), [1.5, 2.0]),
         (list[list[int]], np.array([[1, 2], [3, 4]]), [[1, 2], [3, 4]]),
-        (Label, Label(certainty=np.float32(0.5), votes=np.int64(3)), Label(0.5, 3)),
+        (Label, cast(Any, Label)(certainty=np.float32(0.5), votes=np.int64(3)), Label(0.5, 3)),
         (Label, {"certainty": np.float16(0.5), "votes": np.uint8(3)}, Label(0.5, 3)),
         (dict[str, bool], {"a": np.bool_(True)}, {"a": True}),
         (Label, Label(seen=pd.Timestamp("2026-01-31")), Label(seen=datetime(2026, 1, 31))),  # noqa: DTZ001

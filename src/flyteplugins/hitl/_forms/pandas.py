@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import date
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import pandas as pd
@@ -53,7 +53,7 @@ def apply(frame: pd.DataFrame, changes: FrameChanges) -> pd.DataFrame:
     result = pd.DataFrame(changed) if changed else pd.DataFrame(index=range(len(index)))
     result.index = index
     result.columns = frame.columns
-    finished: pd.DataFrame = result.__finalize__(frame)
+    finished: pd.DataFrame = cast(Any, result).__finalize__(frame)
     return finished
 
 
