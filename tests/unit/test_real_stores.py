@@ -81,9 +81,18 @@ async def test_the_first_writer_wins(url: str) -> None:
 
 
 async def test_one_of_many_simultaneous_writers_wins(url: str, kind: str) -> None:
+    async def create(store: Store, path: str, record: Note) -> tuple[Note, bool]:
+        try:
+            return await store.create(path, record)
+        except StoreUnavailable:
+            if kind != "seaweedfs":
+                raise
+        # SeaweedFS takes over a second per writer, so the last one may time out. A workflow would try again, too.
+        return await store.create(path, record)
+
     stores = [Store.at(url) for _ in range(8)]
     for number in range(RACES[kind]):
-        results = await asyncio.gather(*(store.create(f"notes/{number}.json", note()) for store in stores))
+        results = await asyncio.gather(*(create(store, f"notes/{number}.json", note()) for store in stores))
 
         assert sum(is_ours for _, is_ours in results) == 1
         assert len({record.nonce for record, _ in results}) == 1
