@@ -27,6 +27,7 @@ from pydantic import (
 )
 from pydantic.json_schema import SkipJsonSchema
 
+from flyteplugins.hitl import Upload
 from flyteplugins.hitl._forms import validation
 from flyteplugins.hitl._forms.containers import review_schema
 from flyteplugins.hitl._forms.form import Form
@@ -213,3 +214,25 @@ def test_each_item_of_a_review_adds_time_for_formats(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(validation, "_FORMAT_SECONDS", 0)
     form = Form(review_schema(AnswerForm(Decimal).answer.schema, 2000, allow_partial=False))
     assert form.parse_json(["1"] * 2000) == ["1"] * 2000
+
+
+def test_a_summary_only_formats_the_beginning_of_an_answer() -> None:
+    summary = AnswerForm(list[timedelta]).form.summary(["PT1H"] * 90_000)
+    assert summary.startswith("1h; 1h")
+    assert len(summary) < 10_000
+
+
+@pytest.mark.parametrize(
+    ("data_type", "name"),
+    [
+        (File | None, "value"),
+        (list[File] | None, "value.0"),
+        (dict[str, File], "value.0.value"),
+        (tuple[File, File], "value.1"),
+    ],
+)
+def test_upload_limits_apply_to_the_files_inside_a_type(data_type: Any, name: str) -> None:
+    limits = Upload(max_bytes=10, media_types=("image/png",))
+    field = AnswerForm(Annotated[data_type, limits]).form.file_field(name)
+    assert field is not None
+    assert field.limits == limits

@@ -299,10 +299,14 @@ class Upload:
 
     def __get_pydantic_json_schema__(self, core_schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         schema = handler(core_schema)
-        if self.max_bytes is not None:
-            schema[MAX_BYTES] = self.max_bytes
-        if self.media_types:
-            schema[MEDIA_TYPES] = list(self.media_types)
+        parts = [schema]
+        for part in parts:  # The files may be inside the type, as in `File | None`.
+            if self.max_bytes is not None:
+                part[MAX_BYTES] = self.max_bytes
+            if self.media_types:
+                part[MEDIA_TYPES] = list(self.media_types)
+            parts += [*part.get("anyOf", ()), *part.get("prefixItems", ())]
+            parts += [part[key] for key in ("items", "additionalProperties") if isinstance(part.get(key), dict)]
         return schema
 
     def capped(self, max_bytes: int) -> Upload:

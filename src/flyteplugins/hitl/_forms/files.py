@@ -93,7 +93,7 @@ class FilesType(OneFieldType):
             for reason in context.errors.get(f"{path}.{number}", ())
         )
         is_required = self.node.min_count > 0
-        limits = _limits_and_hint(self.node if MAX_BYTES in self.node or MEDIA_TYPES in self.node else self.item.node)
+        limits = _limits_and_hint(self.item.node)
         return self.build_field(
             context, FileField, is_required=is_required, uploads=uploads, takes_several=True, errors=errors, **limits
         )

@@ -142,6 +142,7 @@ _SEVERAL_FIELDS = (
     "/submit/json."
 )
 _MAX_FIELD_ERRORS = 10
+_SUMMARY_VALUES = 500
 
 
 class Form:
@@ -310,6 +311,13 @@ class Form:
         """Formats a value as plain text of one or more lines."""
         return "\n".join(self.format(value).lines())
 
+    def summary(self, value: JsonValue) -> str:
+        """Formats the beginning of a value. All of a large one would take seconds."""
+        if self.kind not in ("review", "frame"):  # These only count their parts.
+            # Masks first, because a union may lose the tag that says where its secrets are.
+            value = first_values(self.mask_secrets(value), iter(range(_SUMMARY_VALUES)))
+        return self.format(value).inline()
+
     def changes(self, before: JsonValue, after: JsonValue, rows: Rows | None = None) -> tuple[Change, ...]:
         """Returns all differences between two values, in the order of the second one, without secrets.
 
@@ -349,6 +357,15 @@ class Form:
         if isinstance(example, (dict, list, str)) or example is None:
             return example
         return json.dumps(example)
+
+
+def first_values(value: JsonValue, budget: Iterator[int]) -> JsonValue:
+    """The beginning of a value, with one part for each number that the budget has left."""
+    if isinstance(value, dict):
+        return {name: first_values(each, budget) for name, each in value.items() if next(budget, None) is not None}
+    if isinstance(value, list):
+        return [first_values(each, budget) for each in value if next(budget, None) is not None]
+    return value
 
 
 def _validate_paths(value: JsonValue) -> JsonValue:

@@ -479,7 +479,7 @@ def short_answer(request: Request, outcome: Response) -> str:
     """The answer on one line, or an empty string if there is none."""
     if not outcome.has_value(request):
         return ""
-    return clean_line(Form(request.question.answer_schema).format(outcome.value).inline(), _MAX_ANSWER_CHARACTERS)
+    return clean_line(Form(request.question.answer_schema).summary(outcome.value), _MAX_ANSWER_CHARACTERS)
 
 
 def _format_time(moment: datetime, now: datetime) -> str:

@@ -156,7 +156,7 @@ async def current_inbox(connection: HTTPConnection) -> Inbox | None:
 
 def _summarize(request: Request, response: Response) -> tuple[Request, Response, str]:
     """Replaces the values of a closed question, which may have megabytes, with the answer as a short text."""
-    answer = Form(request.question.answer_schema).format(response.value).inline() if response.has_value(request) else ""
+    answer = Form(request.question.answer_schema).summary(response.value) if response.has_value(request) else ""
     return request.brief(), response.model_copy(update={"value": None, "rows": None}), truncate(answer)
 
 

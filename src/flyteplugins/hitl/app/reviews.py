@@ -21,7 +21,7 @@ from .._core.types import Status
 from .._events.answers import Check
 from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided_message
 from .._forms.field_type import FormattedValue, FormEntries
-from .._forms.form import Form
+from .._forms.form import Form, first_values
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import Item, Request, Response
 from .._text import truncate
@@ -31,7 +31,7 @@ from .inbox import inbox_query
 from .problems import body_schema, wants_json
 from .rendering import markup, rounded
 from .state import RequestByToken, responder_of, state_of, take_turn
-from .views import access_to, confirmation, first_values, problem_views, render_question
+from .views import access_to, confirmation, problem_views, render_question
 
 router = APIRouter(prefix="/review")
 

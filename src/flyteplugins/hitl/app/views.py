@@ -25,7 +25,7 @@ from .._events.service import successor_of
 from .._events.uploads import changes_to_table
 from .._forms.field_type import FormattedValue, FormEntries, FormField
 from .._forms.files import UPLOAD_ID
-from .._forms.form import Form
+from .._forms.form import Form, first_values
 from .._storage.records import Delivery, Request, Response, UploadRecord
 from .._text import truncate
 from ..errors import FieldError, StoreError, UploadNotFound
@@ -272,15 +272,6 @@ def _format_value(form: Form, value: JsonValue) -> FormattedValue:
         return words
     note = FormattedValue(text=f"… Only the first {_MAX_VALUES:,} values are shown.")
     return FormattedValue(parts=(*words.parts, note), is_list=words.is_list)
-
-
-def first_values(value: JsonValue, budget: Iterator[int]) -> JsonValue:
-    """The beginning of a value, with one part for each number that the budget has left."""
-    if isinstance(value, dict):
-        return {name: first_values(each, budget) for name, each in value.items() if next(budget, None) is not None}
-    if isinstance(value, list):
-        return [first_values(each, budget) for each in value if next(budget, None) is not None]
-    return value
 
 
 def problem_views(answer_field: FormField, errors: Sequence[FieldError]) -> list[dict[str, str | None]]:
