@@ -407,7 +407,7 @@ def test_short_bodies_with_many_values_use_little_memory(site: Site) -> None:
     sent = f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
     with ExitStack() as stack:
         clients = [stack.enter_context(begun(site, sent)) for _ in range(100)]
-        assert {client.recv(12)[-3:] for client in clients} <= {b"404", b"429"}
+        assert {client.recv(12)[-3:] for client in clients} <= {b"403", b"429"}
     assert memory_of(site) - before < 50 * MB
 
 
@@ -499,7 +499,7 @@ def test_upload_works_if_the_store_fails_to_send_the_key_once(s3_server: Running
 @pytest.fixture
 def cramped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalApp]:
     """An app whose disks seem to be almost full. Only root could mount a small one."""
-    usage = shutil.disk_usage(tmp_path)._replace(free=MB)
+    usage = shutil.disk_usage(tmp_path)._replace(free=16 * MB)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
     with local_app(str(tmp_path / "store")) as app:
         yield app
@@ -555,7 +555,7 @@ def test_table_answer_with_too_many_timestamps_is_rejected(site: Site) -> None:
 def test_hidden_credentials_do_not_get_a_second_turn(broken: FaultySite) -> None:
     site, link = broken.site, broken.site.ask()
     broken.proxy.fail(matching("GET", link.request_id[-10:]), Fault.delay(60), ALWAYS)
-    seen, padding = len(broken.proxy.requests), " " * 5_000
+    seen, padding = len(broken.proxy.requests), " " * 70_000
     body = padding + json.dumps({"request_id": link.request_id, "token": link.token, "value": 1}) + padding
     with begun(site, f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()) as sent:
         while not any(link.request_id[-10:] in path for _, path in broken.proxy.requests[seen:]):
@@ -629,6 +629,28 @@ def test_one_question_cannot_use_up_the_inodes(tmp_path: Path, monkeypatch: pyte
         link = app.ask(File)
         address = f"{app.endpoint}/upload/{link.request_id}?token={link.token}"
         assert [httpx.post(address, content=bytes(size), timeout=60).status_code for size in (5 * MB, 0)] == [201, 429]
+
+
+@pytest.mark.parametrize("encoding", ["json", "data", "files"])
+def test_large_answer_does_not_wait_for_another_link(broken: FaultySite, encoding: str) -> None:
+    site, text = broken.site, f"token={'a' * 30} " * 20_000
+    slow, link = (site.ask(str, max_characters=MB) for _ in range(2))
+    broken.proxy.fail(matching("GET", slow.request_id[-10:]), Fault.delay(60), ALWAYS)
+    seen = len(broken.proxy.requests)
+
+    def send(**credentials: str) -> httpx.Response:
+        fields = {"value": text, "request_id": link.request_id, **credentials, "comment": "é" * 5_000}
+        body: Any = {encoding: {name: (None, each) for name, each in fields.items()} if encoding == "files" else fields}
+        return site.client.post("/submit/json" if encoding == "json" else "/submit", **body)
+
+    with ThreadPoolExecutor(1) as thread:
+        waiting = thread.submit(site.send_json, slow, text)
+        while not any(slow.request_id[-10:] in path for _, path in broken.proxy.requests[seen:]):
+            time.sleep(0.01)
+        assert "this large body" in send(token=slow.token).text
+        assert send(response_path=link.response_path).status_code in (200, 303)
+        assert not waiting.done()
+        broken.proxy.clear()
 
 
 def begun_form(site: Site, link: Question) -> socket.socket:

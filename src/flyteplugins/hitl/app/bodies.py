@@ -6,12 +6,12 @@ import contextlib
 import json
 import os
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from tempfile import SpooledTemporaryFile
 from typing import IO, Annotated, Any, TypeVar
-from urllib.parse import quote, unquote_to_bytes, urlencode
+from urllib.parse import quote, unquote, unquote_to_bytes, urlencode
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.json_schema import SkipJsonSchema
@@ -19,7 +19,7 @@ from starlette.datastructures import FormData, UploadFile
 from starlette.formparsers import MultiPartException, MultiPartParser
 from starlette.requests import Request as HttpRequest
 
-from .._core.concurrency import Slots, in_thread
+from .._core.concurrency import in_thread
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._forms.field_type import FormEntries, Pair
@@ -28,6 +28,7 @@ from .._forms.form import MAX_FORM_FIELDS, Form
 from .._forms.validation import MAX_CHANGE_PARTS, ROOT, read_json
 from .._storage.records import Request
 from ..errors import (
+    AccessDenied,
     BodyTooLarge,
     FieldError,
     InvalidAnswer,
@@ -254,8 +255,12 @@ _SMALL_BYTES = 64 * 1024  # Larger bodies wait on disk.
 _LARGE_BYTES = 512 * 1024  # Larger bodies may take seconds to validate.
 _LARGE_PARTS = 20_000  # Once parsed, each value takes up to 200 bytes, however short it is.
 
-_CREDENTIALS = re.compile(r'"(request_id|token|response_path)"\s*:\s*"([^"]*)"')
-_END_BYTES = 4096
+_CREDENTIALS = {
+    # In JSON, a URL-encoded form or a multipart form.
+    name: re.compile(name.encode() + rb'(?:"\s{0,9}:\s{0,9}"|=|"?\r\n(?:[^\r]{1,99}\r\n){0,3}\r\n)([\w/\\%.-]{20,200})')
+    for name in Access.model_fields
+}
+_END_BYTES = 64 * 1024  # Leaves room for the longest comment.
 
 
 def too_large(limit: int) -> BodyTooLarge:
@@ -274,7 +279,7 @@ def declared_length(http_request: HttpRequest) -> int:
 async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitable[BodyT]]) -> BodyT:
     """Receives and parses a body. Until the reply is sent, the app handles no other answer to the same question."""
     limits = state_of(http_request).limits
-    await _admit_if_known(http_request, http_request.query_params)
+    await _admit_if_known(http_request, http_request.scope["query_string"])
     async with _spool_body(http_request) as content:
         size = content.seek(0, os.SEEK_END)
         content.seek(0)
@@ -283,38 +288,49 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
             admit(http_request, await owner_of(http_request, body.request_id, body.credentials))
             await take_turn(http_request, limits.answers)
             return body
+        is_large = size > _LARGE_BYTES or sum(map(content.read().count, b"[{,&")) > _LARGE_PARTS
+        content.seek(0)
+        if is_large:
+            await state_of(http_request).service.links()  # An outage must not look like wrong credentials.
         # Parsing has to wait for a turn, so look for credentials before and after the value. They only pick the queue.
         ends = content.read(_END_BYTES)
-        content.seek(max(0, size - _END_BYTES))
-        await _admit_if_known(http_request, _credentials_in(content.read() + ends))
+        content.seek(max(_END_BYTES, size - _END_BYTES))
+        await _admit_if_known(http_request, ends + content.read())
+        del ends  # It must not wait in memory.
         admit(http_request, ANYONE)
-
-        async def parse_in_turn(wait_for: Callable[[Slots], Awaitable[None]]) -> BodyT:
-            await wait_for(limits.answers)
-            content.seek(0)
-            if size > _LARGE_BYTES or sum(map(content.read().count, b"[{,&")) > _LARGE_PARTS:
-                await wait_for(limits.large_bodies)
-            content.seek(0)
-            return await parse(content)
-
+        content.seek(0)
         if http_request.state.owner == ANYONE:
+            if is_large:
+                raise AccessDenied(
+                    "The app found no valid `request_id` with a `token` or `response_path` in this large body. Check "
+                    "them, and put them before the value."
+                )
             # Find the owner, and queue again. Otherwise, someone could hide their credentials to get two turns at once.
-            async with contextlib.AsyncExitStack() as turns:
-                body = await parse_in_turn(lambda slots: turns.enter_async_context(turn(http_request, slots)))
+            async with turn(http_request, limits.answers):
+                body = await parse(content)
                 http_request.state.owner = await owner_of(http_request, body.request_id, body.credentials)
-                del body  # It must not wait in memory.
-        return await parse_in_turn(partial(take_turn, http_request))
+                del body
+            content.seek(0)
+        await take_turn(http_request, limits.answers)
+        if is_large:
+            await take_turn(http_request, limits.large_bodies)
+        return await parse(content)
 
 
-def _credentials_in(text: bytes) -> dict[str, str]:
-    """Finds credentials in a piece of JSON."""
-    return dict(_CREDENTIALS.findall(text.decode("latin-1")))
+async def _admit_if_known(http_request: HttpRequest, text: bytes) -> None:
+    """Admits a request if its query or a piece of its body has valid credentials."""
 
+    def candidates(name: str) -> set[str]:
+        found = _CREDENTIALS[name].findall(text)
+        # The value may have fields with the same names.
+        return {unquote(each.decode()).replace("\\/", "/") for each in found[:1] + found[-1:]}
 
-async def _admit_if_known(http_request: HttpRequest, fields: Mapping[str, str]) -> None:
-    credentials = Credentials(token=fields.get("token"), response_path=fields.get("response_path"))
-    if (owner := await owner_of(http_request, fields.get("request_id", ""), credentials)) != ANYONE:
-        admit(http_request, owner)
+    for request_id in () if hasattr(http_request.state, "owner") else candidates("request_id"):
+        for name in ("token", "response_path"):
+            for each in candidates(name):
+                if await owner_of(http_request, request_id, Credentials(**{name: each})) != ANYONE:
+                    admit(http_request, request_id)
+                    return
 
 
 @contextlib.asynccontextmanager
@@ -339,7 +355,7 @@ async def _spool_body(http_request: HttpRequest, bytes_of_files: int = 0) -> Asy
             if size > _SMALL_BYTES:
                 if content.tell() <= _SMALL_BYTES:  # It's about to move to the disk, where each owner has a share.
                     content.seek(0)
-                    await _admit_if_known(http_request, _credentials_in((content.read() + chunk)[:_END_BYTES]))
+                    await _admit_if_known(http_request, (content.read() + chunk)[:_END_BYTES])
                 await reserve_disk(http_request, size)
             await in_thread(content.write, chunk)
         content.seek(0)

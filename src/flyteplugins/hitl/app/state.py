@@ -33,7 +33,7 @@ _MAX_CONNECTIONS = 256
 
 _MIN_REQUESTS = 6  # What each owner may have, however busy the app is. A browser opens this many connections.
 
-_MIN_DISK_BYTES = 16 * 1024 * 1024  # What each owner may use, however full the disk is.
+_MIN_DISK_BYTES = 1024 * 1024  # What each owner may use, however full the disk is.
 _DISK_BYTES = 1024 * 1024 * 1024  # For all requests together, plus room for forms with files.
 
 _DEBT_FACTOR = 3  # So a busy owner gets about a third of the time.
@@ -69,7 +69,7 @@ class Limits:
         self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
         self.reads = Slots(4)  # Each has a stored answer in memory.
         self.answers = Slots(4)
-        self.large_bodies = Slots(1)  # Each takes up to five seconds and 100 MB.
+        self.large_bodies = Slots(2)  # Each takes seconds, and up to 150 MB. Never for `ANYONE`.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
         self.listings = Slots(2)  # Each may have a stored answer in memory, too.
         self.downloads = Slots(16)  # Each reads one chunk.
