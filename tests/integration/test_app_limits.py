@@ -173,6 +173,16 @@ def test_small_tables_do_not_wait_for_each_other(broken: FaultySite) -> None:
         broken.proxy.clear()
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the statistics of another process")
+def test_page_of_a_rejected_review_does_not_load_the_answer(site: Site) -> None:
+    link = site.review(["item"], Annotated[str, Field(max_length=3 * MB)], validate=bool)
+    assert site.send_json(link, ["x" * 3 * MB]).status_code == 202
+    site.record_verdict(link, 0, ("value", "Try again."))
+    before = bytes_read_by(site)
+    assert "Try again." in site.client.get(f"{link.form_url}&submission=0").text
+    assert bytes_read_by(site) - before < 3 * MB
+
+
 def bytes_read_by(site: Site) -> int:
     return int(Path(f"/proc/{site.pid}/io").read_text().split()[1])
 

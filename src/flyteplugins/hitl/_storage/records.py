@@ -6,11 +6,21 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime, timezone
 from typing import Annotated, Any, Literal, TypeVar
 
-from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, JsonValue, ValidationError
-from pydantic_core import to_json
+from pydantic import (
+    AfterValidator,
+    AwareDatetime,
+    BaseModel,
+    ConfigDict,
+    Field,
+    GetPydanticSchema,
+    JsonValue,
+    ValidationError,
+)
+from pydantic_core import from_json, to_json
 
 from .._core.types import Channel, Status
 from ..errors import DamagedRecord, FieldError
@@ -24,6 +34,7 @@ origins share them, nothing breaks."""
 
 RUN_ID_CHARACTERS = 20
 
+_LARGE_BYTES = 256 * 1024
 _MAX_INDENTED_BYTES = 16 * 1024
 
 
@@ -51,6 +62,8 @@ def _in_utc(moment: datetime) -> datetime:
 NonEmpty = Annotated[str, Field(min_length=1)]
 Digest = Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
 UtcDatetime = Annotated[AwareDatetime, AfterValidator(_in_utc)]
+Answer = Annotated[JsonValue, GetPydanticSchema(lambda _, handler: handler(Any))]
+"""A value that a form has validated. pydantic would copy it, which blocks all threads and takes up to 50 MB."""
 REQUEST_ID = re.compile(r"[a-z2-7]{26}")
 
 
@@ -83,6 +96,9 @@ class Record(Frozen):
 
     @classmethod
     def from_bytes(cls: type[RecordT], content: bytes, path: str) -> RecordT:
+        if len(content) > _LARGE_BYTES:
+            with suppress(ValueError):
+                return cls.model_validate(from_json(content))  # This takes half the time and memory.
         try:
             return cls.model_validate_json(content)
         except ValidationError as error:
@@ -281,7 +297,7 @@ class Response(RequestRecord):
     """The outcome of a request. There is at most one."""
 
     status: Literal["completed", "timed_out", "cancelled", "replaced"]
-    value: JsonValue = None
+    value: Answer = None
     responder: str | None = None
     channel: Channel
     comment: str = ""
@@ -346,7 +362,7 @@ class Heartbeat(RequestRecord):
 class Batch(Record):
     """An entry in the log of a review: decisions made together. They override those of earlier entries."""
 
-    decided: dict[int, JsonValue] = Field(default_factory=dict)
+    decided: dict[int, Answer] = Field(default_factory=dict)
     withdrawn: tuple[int, ...] = ()
     responder: str | None = None
     made_at: UtcDatetime
@@ -356,7 +372,7 @@ class Snapshot(Record):
     """The combined decisions of a log's first entries, so that readers can skip them."""
 
     number: int = Field(ge=1)
-    decided: dict[int, JsonValue]
+    decided: dict[int, Answer]
     nonces: tuple[str, ...]
 
     def belongs_at(self, path: str) -> bool:

@@ -50,11 +50,9 @@ async def form(
         state.ended_runs.check_soon(request)
     # The answer that the reader has sent, if the workflow validates answers.
     own = None if submission is None else await pending_answers.check(submission)
-    if own is not None:
-        own = await _with_value(pending_answers, own)
     if response is None:
         if own is not None and own.is_open:
-            return await check_page(http_request, request, own, is_own=True)
+            return await check_page(http_request, request, await _with_value(pending_answers, own), is_own=True)
         latest = await state.service.latest_check(request)
         is_checking = latest is not None and latest.is_open
         if not request.is_past_deadline(await state.service.now_for(request)):
@@ -63,7 +61,8 @@ async def form(
             if request.question.review is not None:
                 return await review_page(http_request, request, item=item, page=page, rejected=own)
             pending_from = latest.response.responder if latest is not None and is_checking else None
-            return await form_page(http_request, request, rejected=own, pending_from=pending_from, choice=choice)
+            rejected = own and await _with_value(pending_answers, own)
+            return await form_page(http_request, request, rejected=rejected, pending_from=pending_from, choice=choice)
         if latest is not None and is_checking:
             return await check_page(http_request, request, await _with_value(pending_answers, latest), is_own=False)
     is_accepted = own is not None and response is not None and own.response.nonce == response.nonce
@@ -72,7 +71,7 @@ async def form(
     state.unconfirmed.discard(request.request_id)
     error = sent = None
     if own is not None and not is_accepted:
-        sent = await in_thread(Form(request.question.answer_schema).text, own.response.value)
+        sent = await in_thread(Form(request.question.answer_schema).text, (await pending_answers.answer(own)).value)
         error = " ".join(["The workflow rejected it.", *(error.reason for error in own.errors)])
         if response is not None and own.is_open:
             error = (await closed_error(request, response)).detail
