@@ -36,6 +36,7 @@ _MIN_REQUESTS = 6  # What each owner may have, however busy the app is. A browse
 _MIN_DISK_BYTES = 1024 * 1024  # What each owner may use, however full the disk is.
 _DISK_BYTES = 1024 * 1024 * 1024  # For all requests together, plus room for forms with files.
 
+_FREE_TURN_SECONDS = 0.1  # The CPU time of a turn includes what others did meanwhile.
 _DEBT_FACTOR = 3  # So a busy owner gets about a third of the time.
 _FREE_DEBT_SECONDS = 6.0  # Three seconds of work without a break.
 _MAX_PAUSE_SECONDS = 5.0
@@ -75,10 +76,10 @@ class Limits:
         self.downloads = Slots(16)  # Each reads one chunk.
         self.parsed_file_forms = Slots(2)  # Each is split into as many temporary files as it contains.
         self.readiness: Once[str] = Once()  # Anyone can ask for this check, so simultaneous callers share one.
-        self._debts: dict[str, float] = {}  # When each owner will have paid off the CPU time of its turns.
+        self._debts: dict[str, float] = {}  # When each owner will have paid off the time of its turns.
 
     def charge(self, owner: str, seconds: float) -> None:
-        """Records CPU time that an owner has just used."""
+        """Records time that an owner has just used."""
         now = time.monotonic()
         paid_at = max(self._debts.get(owner, 0), now - seconds) + _DEBT_FACTOR * seconds
         self._debts = {each: until for each, until in self._debts.items() if until > now}
@@ -211,8 +212,9 @@ async def turn(connection: HTTPConnection, slots: Slots, queue: int = 0) -> Asyn
         try:
             yield
         finally:
-            if is_metered:
-                limits.charge(owner, min(time.monotonic() - began, time.process_time() - used))
+            seconds = time.monotonic() - began  # Not the CPU time, because the app may only get part of a core.
+            if is_metered and min(seconds, time.process_time() - used) > _FREE_TURN_SECONDS:
+                limits.charge(owner, seconds)
 
 
 async def take_turn(connection: HTTPConnection, slots: Slots) -> None:
