@@ -39,7 +39,7 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import Limits, max_connections
+from .state import max_connections
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -235,9 +235,10 @@ class _StandaloneServer(_Server):
         self._service = service
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        # Otherwise, glibc keeps freed blocks for each thread, which doubles the app's memory.
-        _set_malloc_option(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
-        _set_malloc_option(_M_ARENA_MAX, 1)
+        if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
+            # Otherwise, glibc keeps freed blocks for each thread, which doubles the app's memory.
+            libc.mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
+            libc.mallopt(_M_ARENA_MAX, 1)
         threading.stack_size(4 * 1024 * 1024)  # Half the default. Python 3.13 needs 3 MB for deeply nested JSON.
         # After each system call, the event loop waits this long for a busy thread. The default is 5 ms.
         sys.setswitchinterval(0.0005)
@@ -256,12 +257,6 @@ class _StandaloneServer(_Server):
             logger.error("%s The app keeps running and tries again with each request.", error)
         else:
             logger.info("The app shows the questions in %s.", service.store.url)
-
-
-@cache
-def _set_malloc_option(option: int, value: int) -> None:
-    if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
-        libc.mallopt(option, value)
 
 
 def _memory_bytes() -> int:
@@ -286,14 +281,10 @@ class EmbeddedServer(_Server):
         app = create_app(service, settings=replace(settings, identity_header=None))
         super().__init__(app)
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
-        self._limits: Limits = app.state.hitl.limits
         self._is_stopped = is_stopped
         self._stop_at = math.inf
 
     async def on_tick(self, counter: int) -> bool:
-        # This affects the whole script, so wait until the app has to handle megabytes.
-        if any(size > _LARGE_BLOCK_BYTES for _, size in self._limits.disk.values()):
-            _set_malloc_option(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
         if self._is_stopped.is_set():
             # A request that is still running may be the answer that ended the script.
             if self.server_state.tasks:
