@@ -11,7 +11,8 @@ import obstore
 
 from .._core.concurrency import Slots, in_daemon_thread, in_thread
 from ..errors import DamagedRecord
-from .objects import ERRORS, LocalFolder
+from .folders import LocalFolder
+from .objects import ERRORS
 from .store import Store
 
 CHUNK_BYTES = 256 * 1024

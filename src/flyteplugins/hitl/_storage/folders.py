@@ -1,0 +1,262 @@
+"""Durable writes to a store in a local folder. obstore reads and lists the folder, but never calls `fsync`.
+
+A file is written under a temporary name, synced, and only then given its final name, so a file with a final name is
+always complete. The order matters: Linux reports a failed `fsync` only once, and the lost content can still be read
+from memory afterwards.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import logging
+import os
+import secrets
+import shutil
+import stat
+import sys
+import threading
+from collections.abc import Iterable
+from pathlib import Path
+
+from obstore.store import LocalStore
+
+from .._core.concurrency import Slots, in_daemon_thread
+
+if sys.platform == "darwin":
+    from fcntl import F_FULLFSYNC, fcntl
+
+logger = logging.getLogger("flyteplugins.hitl")
+
+_NO_LINKS = (errno.EPERM, errno.ENOSYS, errno.EOPNOTSUPP)
+"""Errors from file systems without hard links, such as FAT."""
+
+_NO_FULL_SYNC = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
+
+_NO_FOLDER_SYNC = (errno.EACCES, errno.EINVAL, errno.EBADF)
+"""Errors from systems that can't sync a folder, such as Windows, and from parents that others own."""
+
+_LOW_DISK_BYTES = 1024 * 1024 * 1024
+_MAX_WRITE_BYTES = 16 * 1024 * 1024  # After a check: the largest decisions, and their snapshot.
+_MIN_SHARE_BYTES = 4 * 1024 * 1024
+_MIN_FILE_BYTES = 16 * 1024  # Even empty files take up space: ext4 has one inode for this many bytes.
+
+
+class LocalFolder:
+    """The root folder of a store.
+
+    Args:
+        fsync: Whether writes wait for the disk. Without it, a power loss can delete the last few.
+    """
+
+    def __init__(self, root: Path, *, fsync: bool = True) -> None:
+        self.root = root
+        self.fsync = fsync
+        self._mode = 0o700
+        self._oldest_parent = root.parent
+        self._synced_folders: set[Path] = set()
+        self._unsynced_names: set[str] = set()
+        self._lookups = Slots(2)  # Each needs a thread, and one answer can name a thousand missing files.
+
+    def open(self) -> LocalStore:
+        """Creates the folder if it is missing. Only its owner can read it, because it holds the signing key."""
+        self._oldest_parent = next(parent for parent in self.root.parents if parent.exists())
+        self.root.parent.mkdir(parents=True, exist_ok=True)
+        self.root.mkdir(mode=0o700, exist_ok=True)
+        for folder in (self.root, *self.root.parents):
+            # In a folder like /tmp, anyone could have created it first.
+            if folder.parent.stat().st_mode & stat.S_ISVTX and folder.lstat().st_uid not in (0, os.getuid()):
+                logger.warning("%s belongs to another user, who can read and answer all of its questions.", folder)
+        # The folder is shared with those who can write to it. Nobody else can read the files.
+        mode = self.root.stat().st_mode
+        self._mode = 0o777 if mode & stat.S_IWOTH else 0o770 if mode & stat.S_IWGRP else 0o700
+        return LocalStore(self.root)
+
+    def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:
+        """Writes a file. See `publish` for the parameters and errors."""
+        file = self.new_file(path)
+        try:
+            for chunk in chunks:
+                file.write(chunk)
+            self.publish(file, path, overwrite=overwrite, is_durable=is_durable)
+        finally:
+            file.remove()
+
+    def new_file(self, path: str) -> TemporaryFile:
+        """Returns a file that is hidden until `publish` gives it its name."""
+        return TemporaryFile(_temporary_name(self.root / path), self._mode)
+
+    def publish(self, file: TemporaryFile, path: str, *, overwrite: bool = False, is_durable: bool = True) -> None:
+        """Gives a complete file its name.
+
+        Args:
+            is_durable: Whether the file must survive a power loss.
+
+        Raises:
+            FileExistsError: The path is taken, and `overwrite` is false.
+            OSError: The write failed. The file may exist anyway, if only its name couldn't be synced.
+        """
+        target, syncs = self.root / path, is_durable and self.fsync
+        file.finish(sync=syncs)
+        if syncs:
+            self._unsynced_names.add(path)
+        if overwrite:
+            os.replace(file.name, target)
+        else:
+            _link(file.name, target)
+        if syncs:
+            self._sync_names(target.parent)
+            self._unsynced_names.discard(path)
+
+    def may_be_lost(self, path: str) -> bool:
+        """Whether a power loss may delete an existing file, as far as this process knows. See `confirm`."""
+        return path in self._unsynced_names
+
+    def confirm(self, path: str) -> None:
+        """Makes an existing file durable: its writer may have been killed right after naming it."""
+        if self.fsync:
+            file = self.root / path
+            _sync_path(file)
+            # After a failed sync, a folder may count as clean. Another name in it gives the disk something to write.
+            other_name = _temporary_name(file)
+            os.link(file, other_name)
+            try:
+                self._sync_names(file.parent)
+            finally:
+                _remove(other_name)
+        self._unsynced_names.discard(path)
+
+    def is_over_share(self, path: str) -> bool:
+        """Whether the disk is almost full, and a folder takes up more space than is left."""
+        used, free = 0, shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
+        if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files:  # Not all disks limit their files.
+            free = min(free, disk.f_favail * _MIN_FILE_BYTES)
+        for file in (self.root / path).rglob("*") if free < _LOW_DISK_BYTES else ():
+            with contextlib.suppress(FileNotFoundError):  # A temporary file.
+                used += max(file.stat().st_size, _MIN_FILE_BYTES)
+            if used > max(free, _MIN_SHARE_BYTES):
+                return True
+        return False
+
+    async def is_folder(self, path: str) -> bool:
+        async with self._lookups.acquire():
+            return await in_daemon_thread((self.root / path).is_dir)
+
+    def _sync_names(self, folder: Path) -> None:
+        """Makes the names in a folder durable, and on first use also syncs its parents."""
+        _sync_folder(folder)
+        if folder not in self._synced_folders:
+            for parent in folder.parents:
+                if parent.is_relative_to(self._oldest_parent):
+                    _sync_folder(parent)
+            self._synced_folders.add(folder)
+
+
+class TemporaryFile:
+    """A file under a name that listings hide. Each call may come from another thread.
+
+    Args:
+        mode: The permissions of its folder if it is missing. The file gets the same permissions, but can't be executed.
+    """
+
+    def __init__(self, name: Path, mode: int) -> None:
+        self.name = name
+        self._mode = mode
+        self._descriptor: int | None = None
+        self._is_finished = False
+        # A canceled upload is removed while another thread may still be writing.
+        self._lock = threading.Lock()
+
+    def write(self, chunk: bytes) -> None:
+        with self._lock:
+            descriptor = self._open()
+            rest = memoryview(chunk)
+            while rest:
+                rest = rest[os.write(descriptor, rest) :]
+
+    def finish(self, *, sync: bool) -> None:
+        """Closes the file, after flushing it to disk if `sync` is true.
+
+        Raises:
+            OSError: The write failed. Don't retry with the same file: the next call may succeed although data is lost.
+        """
+        with self._lock:
+            descriptor = self._open()
+            try:
+                if sync:
+                    _sync(descriptor)
+            finally:
+                self._close()
+
+    def remove(self) -> None:
+        """Removes the temporary name. A published file stays."""
+        with self._lock:
+            self._close()
+            _remove(self.name)
+
+    def _open(self) -> int:
+        if self._is_finished:
+            raise ValueError(f"{self.name} is closed")
+        if self._descriptor is None:
+            self._descriptor = _open_new(self.name, self._mode)
+        return self._descriptor
+
+    def _close(self) -> None:
+        descriptor, self._descriptor, self._is_finished = self._descriptor, None, True
+        if descriptor is not None:
+            os.close(descriptor)
+
+
+def _temporary_name(file: Path) -> Path:
+    """A name like those of obstore's own temporary files, which its listings hide."""
+    return file.with_name(f"{file.name}#{secrets.randbits(63)}")
+
+
+def _open_new(file: Path, mode: int) -> int:
+    # `mkdir(parents=True)` would create the parents with the default mode.
+    for folder in reversed([parent for parent in file.parents if not parent.exists()]):
+        folder.mkdir(mode=mode, exist_ok=True)
+    return os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0), mode & 0o666)
+
+
+def _link(file: Path, name: Path) -> None:
+    try:
+        os.link(file, name)
+    except OSError as error:
+        if error.errno in _NO_LINKS:
+            raise OSError(error.errno, f"The file system of {name} has no hard links, or forbids them") from None
+        raise
+
+
+def _remove(file: Path) -> None:
+    # A leftover is hidden and harmless.
+    with contextlib.suppress(OSError):
+        file.unlink()
+
+
+def _sync_folder(folder: Path) -> None:
+    try:
+        _sync_path(folder)
+    except OSError as error:
+        if error.errno not in _NO_FOLDER_SYNC:
+            raise
+
+
+def _sync_path(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        _sync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _sync(descriptor: int) -> None:
+    if sys.platform == "darwin":
+        # Here `fsync` leaves the data in the drive's own cache.
+        try:
+            fcntl(descriptor, F_FULLFSYNC)
+            return
+        except OSError as error:
+            if error.errno not in _NO_FULL_SYNC:
+                raise
+    os.fsync(descriptor)
