@@ -83,7 +83,7 @@ def invisible_characters(text: str) -> set[str]:
 
 
 def flush_stderr() -> None:
-    """Discards standard error if it can't be written. Otherwise, Python would exit with status 120."""
+    """Flushes standard error, or discards it if that fails. Otherwise, Python would exit with status 120."""
     with suppress(AttributeError, ValueError):  # It is missing, closed, or not a file.
         try:
             sys.stderr.flush()

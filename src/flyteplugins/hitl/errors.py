@@ -17,7 +17,7 @@ HitlError                       500
 ├── MediaTypeRefused            415   the question doesn't accept this type of file
 ├── InvalidAnswer               422   the answer is invalid; has errors by field
 │   └── Invalid                 422   raised by a `validate=` function to reject an answer
-├── TooManyRequests             429   too many requests for one question at a time
+├── TooManyRequests             429   a question has used up its share of the app
 ├── Declined                    500   raised by a tool whose call wasn't approved
 ├── AppUnavailable              503   no app can show the form
 ├── StoreError                  500
@@ -225,7 +225,7 @@ class Invalid(InvalidAnswer):
 
 
 class TooManyRequests(HitlError):
-    """So many requests for one question are being sent that this one wasn't handled. Send it again.
+    """A question or inbox has too many requests at once, or has used up its share of the disk. Try again later.
 
     Attributes:
         retry_after_seconds: How long to wait before the next attempt, in seconds.

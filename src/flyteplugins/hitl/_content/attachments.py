@@ -221,7 +221,7 @@ def _download(value: Any, workspace: Workspace) -> Path:
     except Exception as error:  # Each storage library raises its own errors.
         if is_disk_full(error):
             raise
-        if not isinstance(error, (ImportError, ValueError)):
+        if not isinstance(error, (ImportError, ValueError)):  # A retry doesn't fix a missing library or a bad URL.
             raise StoreUnavailable(
                 f"The file {without_secrets(value.path)} can't be downloaded ({type(error).__name__}). Check that it "
                 "exists, that its server is up, and that this process may read it.",

@@ -169,11 +169,7 @@ class Submission:
                 f"Send `{question.data_type}`, or leave `data_type` out."
             )
             raise InvalidAnswer(FieldError(field="data_type", reason=reason))
-        form = Form(question.answer_schema)
-        try:
-            return form.parse_form(self.value) if isinstance(self.value, FormEntries) else form.parse_json(self.value)
-        except InvalidValue as error:
-            raise invalid_answer(error.problems) from None
+        return parse_value(Form(question.answer_schema), self.value)
 
     def validate_comment(self) -> str:
         comment = self.comment.replace("\r\n", "\n").strip()
@@ -205,6 +201,14 @@ def _comparison_key(question: Question, response: Response) -> bytes:
     value = Form(question.answer_schema).mask_secrets(response.value)
     # As JSON, because in Python `1 == True == 1.0`.
     return canonical_json([response.nonce, response.responder, response.channel, response.comment, value])
+
+
+def parse_value(form: Form, value: object) -> JsonValue:
+    """Parses form entries or JSON, or raises `InvalidAnswer`."""
+    try:
+        return form.parse_form(value) if isinstance(value, FormEntries) else form.parse_json(value)
+    except InvalidValue as error:
+        raise invalid_answer(error.problems) from None
 
 
 def invalid_answer(problems: Sequence[ValidationProblem]) -> InvalidAnswer:

@@ -80,7 +80,7 @@ class OriginRequests:
             self._places[place_of(request)].append(request)
 
     def was_asked(self, request_id: str) -> bool:
-        """Whether an earlier attempt asked a request."""
+        """Whether an earlier attempt created this request."""
         return request_id in self._earlier
 
     def add(self, request: Request) -> tuple[Request | None, Sequence[Request]]:

@@ -17,13 +17,11 @@ from pydantic_core import to_json
 from .._core.concurrency import gather_limited, in_thread
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
-from .._forms.field_type import FormEntries
 from .._forms.form import Form
 from .._forms.validation import (
     MAX_CHANGE_PARTS,
     MAX_PATH_BYTES,
     MAX_PROBLEMS,
-    InvalidValue,
     count_parts,
     long_path_bytes,
     validation_budget,
@@ -31,7 +29,7 @@ from .._forms.validation import (
 from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
 from .._storage.store import Store, new_nonce
 from ..errors import DamagedRecord, DeadlinePassed, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved
-from .answers import Check, Submission, invalid_answer, nonce_for
+from .answers import Check, Submission, nonce_for, parse_value
 from .links import Credentials
 
 if TYPE_CHECKING:
@@ -196,10 +194,9 @@ def _validate_decisions(
     for items, decision in decisions:
         _check_numbers(request, items, "items")
         try:
-            value = form.parse_form(decision) if isinstance(decision, FormEntries) else form.parse_json(decision)
-        except (InvalidValue, InvalidAnswer) as error:
-            errors = error.errors if isinstance(error, InvalidAnswer) else invalid_answer(error.problems).errors
-            raise InvalidAnswer(*_errors_for_items(items, errors)) from None
+            value = parse_value(form, decision)
+        except InvalidAnswer as error:
+            raise InvalidAnswer(*_errors_for_items(items, error.errors)) from None
         checked.update(dict.fromkeys(items, value))
     return checked
 
@@ -298,7 +295,7 @@ SNAPSHOT_EVERY = 64
 """The number of entries between snapshots. There may be more if a writer was killed."""
 
 _SNAPSHOT_BYTES = 1024 * 1024
-"""Entries of this size in total get a snapshot earlier, so that a new app never has to read much."""
+"""A snapshot is written early once the entries add up to this size, so that a new app never has to read much."""
 
 MAX_NONCES = 1_000
 """A batch that is sent again after this many others counts as a new one."""
@@ -335,7 +332,7 @@ class ReviewState:
         return decided
 
     def after(self, *batches: Batch) -> ReviewState:
-        """Adds stored batches. Others may be too large to measure."""
+        """Adds stored batches. Use `decided_after` for unchecked ones, which may be too large to serialize."""
         decided = self.decided_after(*batches)
         nonces = (*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:]
         size = self.recent_bytes + sum(len(to_json(batch.decided)) for batch in batches)
@@ -369,7 +366,8 @@ class Progress:
                 self._cache_state(request_id, state)
                 return state
             if state.recent_bytes > _SNAPSHOT_BYTES and not has_skipped:  # Another app may have added many more.
-                state, has_skipped = max(await self._last_snapshot(request_id), state, key=attrgetter("number")), True
+                state = max(await self._last_snapshot(request_id), state, key=attrgetter("number"))
+                has_skipped = True
             at_once = _CALLS_AT_ONCE
 
     async def size(self, request_id: str) -> int:

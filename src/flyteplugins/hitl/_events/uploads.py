@@ -62,7 +62,7 @@ class Uploads:
             MediaTypeRefused: Its type isn't allowed.
         """
         name = safe_name(name)
-        head, chunks = await peek(chunks)
+        head, chunks = await _peek(chunks)
         detected = detect_type(head, media_type, name)
         _check_type(detected, name, limits)
         size, digest = 0, hashlib.sha256()
@@ -206,7 +206,7 @@ def _check_type(media_type: str, name: str, limits: Upload) -> None:
         )
 
 
-async def peek(chunks: AsyncIterable[bytes]) -> tuple[bytes, AsyncIterable[bytes]]:
+async def _peek(chunks: AsyncIterable[bytes]) -> tuple[bytes, AsyncIterable[bytes]]:
     """Returns the first bytes, and all bytes including those."""
     iterator = aiter(chunks)
     first = b""

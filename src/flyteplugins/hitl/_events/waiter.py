@@ -300,7 +300,7 @@ class Waiter:
 
     async def _poll(self) -> None:
         """Reads the doorbells, and checks for answers if one has changed."""
-        await self._service.now()  # Notices if the machine's clock was set.
+        await self._service.now()  # Notices if the machine's clock has jumped.
         origins = {wait.origin_id for wait in tuple(self._waits)}
         self._doorbells = {origin_id: value for origin_id, value in self._doorbells.items() if origin_id in origins}
         now = asyncio.get_running_loop().time()
@@ -314,7 +314,7 @@ class Waiter:
         )
 
     async def _poll_doorbell(self, origin_id: str) -> None:
-        # If the store fails, the next poll looks for answers in any case, because a ring may have failed too.
+        # If the store fails, the next poll looks for answers anyway, because a ring may have failed too.
         before = self._doorbells.pop(origin_id, "unknown")
         value = await self._service.store.backend.get(doorbell_path(origin_id))
         if value != before:

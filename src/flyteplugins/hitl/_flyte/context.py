@@ -332,9 +332,9 @@ class _LocalContent(list[str]):
 
 
 def _protect_report(folder: Path) -> bool:
-    """Makes the report of a local task private, and returns whether it is. Flyte writes it readable for every user."""
+    """Makes the report of a local task private, and returns whether it is. Flyte makes it world-readable."""
     try:
-        # With and without symbolic links, because their owners can change where they lead.
+        # Check the path both as given and resolved, because the owner of a symbolic link can change its target.
         if any(map(_is_replaceable, (*reversed(folder.parents), *folder.resolve().parents))):
             return False
         if folder.stat().st_mode & 0o077:

@@ -493,7 +493,7 @@ def _check_unique(item: FieldType, values: list[JsonValue]) -> None:
 def _hashables(item: FieldType, values: Iterable[JsonValue]) -> Sequence[object]:
     """Converts members of a set, or keys, and rejects them if they were chosen to have the same hash."""
     converted = (item.transform(value, _AS_PYTHON) for value in values)
-    # With text, whose hash is random. Different hashes can also be chosen to compete for the same places in a set.
+    # Pair each with a string, whose hash is random. Even distinct hashes can be crafted to collide in a set.
     hashables = [(str(hash(each)), each) for each in converted]
     if max(Counter(text for text, _ in hashables).values(), default=0) > _MAX_COLLISIONS:
         raise InvalidValue(f"More than {_MAX_COLLISIONS} entries are equal or have the same hash. Send fewer of them.")
@@ -570,7 +570,7 @@ class MapType(RowsType):
                 values[parsed] = parse(each)
         problems.raise_any()
         check_count(self.node, len(values))
-        _hashables(self.key, keys)
+        _hashables(self.key, keys)  # Rejects colliding keys.
         return values
 
     def _parse_key(self, key: str) -> JsonValue:

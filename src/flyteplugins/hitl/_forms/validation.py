@@ -416,7 +416,7 @@ _SECONDS = 0.5
 
 _MAX_FIELD_TYPES = 50_000
 _FORMAT_SECONDS = 4.0
-"""CPU time for reading all texts with a format. One crafted email address takes as long as fifty usual ones."""
+"""CPU time for reading all texts with a format. One crafted email address takes as long as fifty normal ones."""
 
 _CHILD = f"""
 import faulthandler, json, re, signal, sys
@@ -480,7 +480,7 @@ def validation_budget() -> Iterator[_Validation]:
 
 
 def read_in_time(read: Callable[[str], T], text: str) -> T:
-    """Reads a text with a format, unless those before it in the answer have taken too long."""
+    """Parses formatted text, such as an email address, unless the answer has used up its CPU time."""
     validation = _current.get()
     if validation is None:
         return read(text)
@@ -494,12 +494,12 @@ def read_in_time(read: Callable[[str], T], text: str) -> T:
 
 
 def extra_values(value: object) -> int:
-    """What to count for a large value that comes from the schema, such as a default. It costs its sender nothing."""
+    """How many extra values a default or choice counts as. It comes from the schema, so it's free to send."""
     return count_parts(value) - 1 + len(json.dumps(value, ensure_ascii=False).encode(errors="replace")) // 32
 
 
 def count_field_type() -> None:
-    """Announces a new field type. Models that contain each other can be nested in millions of ways."""
+    """Counts a new field type against the limit. Models that contain each other can be nested in millions of ways."""
     validation = _current.get()
     if validation is not None:
         validation.field_types += 1
@@ -508,7 +508,7 @@ def count_field_type() -> None:
 
 
 def count_values(count: int) -> None:
-    """Announces values to validate. With defaults, and with JSON inside of texts, a short answer can have millions."""
+    """Counts values against the limit. With defaults and JSON inside strings, a short answer can have millions."""
     validation = _current.get()
     if validation is not None:
         validation.values += count

@@ -37,7 +37,7 @@ _NO_FOLDER_SYNC = (errno.EACCES, errno.EINVAL, errno.EBADF)
 """Errors from systems that can't sync a folder, such as Windows, and from parents that others own."""
 
 _LOW_DISK_BYTES = 1024 * 1024 * 1024
-_MAX_WRITE_BYTES = 16 * 1024 * 1024  # After a check: the largest decisions, and their snapshot.
+_MAX_WRITE_BYTES = 16 * 1024 * 1024  # Room for the write after a check: the largest batch and its snapshot.
 _MIN_SHARE_BYTES = 4 * 1024 * 1024
 _MIN_FILE_BYTES = 16 * 1024  # Even empty files take up space: ext4 has one inode for this many bytes.
 
@@ -67,7 +67,7 @@ class LocalFolder:
             # In a folder like /tmp, anyone could have created it first.
             if folder.parent.stat().st_mode & stat.S_ISVTX and folder.lstat().st_uid not in (0, os.getuid()):
                 logger.warning("%s belongs to another user, who can read and answer all of its questions.", folder)
-        # The folder is shared with those who can write to it. Nobody else can read the files.
+        # The folder is shared with users who can write to it. Nobody else can read the files.
         mode = self.root.stat().st_mode
         self._mode = 0o777 if mode & stat.S_IWOTH else 0o770 if mode & stat.S_IWGRP else 0o700
         return LocalStore(self.root)
@@ -129,9 +129,11 @@ class LocalFolder:
     def is_over_share(self, path: str) -> bool:
         """Whether the disk is almost full, and a folder takes up more space than is left."""
         used, free = 0, shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
-        if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files:  # Not all disks limit their files.
+        if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files:  # Not all disks limit inodes.
             free = min(free, disk.f_favail * _MIN_FILE_BYTES)
-        for file in (self.root / path).rglob("*") if free < _LOW_DISK_BYTES else ():
+        if free >= _LOW_DISK_BYTES:
+            return False
+        for file in (self.root / path).rglob("*"):
             with contextlib.suppress(FileNotFoundError):  # A temporary file.
                 used += max(file.stat().st_size, _MIN_FILE_BYTES)
             if used > max(free, _MIN_SHARE_BYTES):

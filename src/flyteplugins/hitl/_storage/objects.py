@@ -135,7 +135,7 @@ class Backend:
         return cls(store, url=shown_url, bulk=bulk)
 
     async def put(self, path: str, content: bytes, mode: Mode, *, is_durable: bool = True) -> None:
-        """Writes a small object. Overwrites are retried. Creates aren't, because its reply may have been lost.
+        """Writes a small object. Overwrites are retried. Creates aren't, because the reply may have been lost.
 
         Raises:
             ObjectExists: The object exists, or the store says so: see `docs/explanation/storage.md`.
@@ -190,7 +190,7 @@ class Backend:
             BaseError: The object may exist, so read it again.
         """
         if self.folder is None and "status code" in str(error) and not _NO_SUCH_OBJECT.search(str(error)):
-            # A listing can't mistake a 404 for a result.
+            # A listing fails on a 404, so its result can be trusted.
             async for page in obstore.list(self.store, prefix=path.rpartition("/")[0], offset=path[:-1]):
                 if any(entry["path"] == path for entry in page):
                     raise GenericError("Its server replied 404, although the object exists.")
@@ -203,14 +203,14 @@ class Backend:
             await self.retry(partial(in_daemon_thread, self.folder.confirm, path), "write", path)
 
     async def check_room(self, folder: str) -> None:
-        """Keeps one question from filling a local store. Call it before adding what a client sent to a folder.
+        """Keeps one question from filling a local store. Call it before writing a client's data to a folder.
 
         Raises:
             TooManyRequests: The disk is almost full, and the folder takes up more space than is left.
         """
-        if self.folder is not None and await self.retry(
-            partial(in_daemon_thread, self.folder.is_over_share, folder), "read", folder
-        ):
+        if self.folder is None:
+            return
+        if await self.retry(partial(in_daemon_thread, self.folder.is_over_share, folder), "read", folder):
             raise TooManyRequests(
                 "The store's disk is almost full, and this question has used up its share. Ask the app's operator to "
                 "free up space, then try again."

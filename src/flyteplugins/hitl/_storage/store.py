@@ -37,8 +37,8 @@ _STEP_SECONDS = 1.0
 _MEASURE_SECONDS = 3.0
 """How long callers wait for a measurement, unless a deadline depends on it."""
 
-_MEASUREMENTS = 3
-"""How often to try for a quick measurement. One may be wrong by as long as it takes."""
+_MAX_MEASUREMENTS = 3
+"""The maximum number of tries. Slow measurements are repeated, because they are less accurate."""
 
 CLOCK_PATH = "checks/clock"
 
@@ -134,7 +134,10 @@ class Store:
         return record
 
     async def read_expected(self, path: str, kind: type[RecordT]) -> RecordT | None:
-        """Reads a record that should exist. While a server restarts, it may deny that it has any objects."""
+        """Reads a record that should exist.
+
+        A restarting server may report every object as missing. `Backend.check_missing` only catches a gateway's 404.
+        """
         if (record := await self.read(path, kind)) is not None:
             return record
         if self.backend.folder is None and not await self.exists(_CHECK_PATH):
@@ -284,13 +287,13 @@ class StoreClock:
         return self._machine.now().timestamp() - time.monotonic()
 
     def _step_since(self, lead: float) -> timedelta:
-        """How far the machine's clock was set since it had this lead."""
+        """How far the machine's clock has jumped since `lead` was measured."""
         step = self._lead_now() - lead
         return timedelta(seconds=step if abs(step) > _STEP_SECONDS else 0)
 
     async def _measure(self) -> None:
         """Finds the smallest difference that explains the store's timestamp of an object written just now."""
-        for tries_left in reversed(range(_MEASUREMENTS)):
+        for tries_left in reversed(range(_MAX_MEASUREMENTS)):
             lead, started = self._lead_now(), self._machine.now()
             meta = await self._touch()
             ended = self._machine.now()  # Not before the read: another process may have written the object again.

@@ -124,7 +124,7 @@ class WaitableRequest(Generic[T]):
             if not (errors := await self._all_errors(response)):
                 break
             logger.warning("Ignoring decisions on “%s”: %s", clean_line(question.name), clean_line(errors[0].reason))
-            invalid = _items_with(errors)
+            invalid = _invalid_items(errors)
             saved: Any = response.value
             kept: Any = [None if str(number) in invalid else each for number, each in enumerate(saved)]
             if kept == saved or all(each is None for each in kept):  # Then it times out as if nobody had decided.
@@ -142,7 +142,7 @@ class WaitableRequest(Generic[T]):
         found: list[FieldError] = []
         while self.validate is not None and (errors := await run_validator(self.validate, list(decisions))):
             found += errors
-            invalid = _items_with(errors) & decided
+            invalid = _invalid_items(errors) & decided
             decided -= invalid
             if not invalid or not decided:
                 break
@@ -212,7 +212,7 @@ class WaitableRequest(Generic[T]):
         background.submit(update)
 
 
-def _items_with(errors: Sequence[FieldError]) -> set[str]:
+def _invalid_items(errors: Sequence[FieldError]) -> set[str]:
     return {error.field.removeprefix(f"{ROOT}.").partition(".")[0] for error in errors}
 
 

@@ -221,7 +221,7 @@ async def submit(http_request: HttpRequest) -> HttpResponse:
         await take_turn(http_request, state.limits.large_bodies)
     try:
         result = await submit_review(
-            state_of(http_request).service,
+            state.service,
             request,
             body.credentials,
             seen=-1 if body.seen is None else body.seen,

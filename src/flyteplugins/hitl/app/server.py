@@ -192,7 +192,7 @@ class _Server(uvicorn.Server):
         )
         super().__init__(config)
         self._memory, self._replies = _memory_bytes(), 0  # At the last tick.
-        self._growth = 0  # Of the memory during requests, since the last garbage collection.
+        self._growth = 0  # Memory growth during requests since the last garbage collection.
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
         thread = threading.get_ident()
