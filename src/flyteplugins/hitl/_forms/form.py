@@ -312,7 +312,7 @@ class Form:
         return "\n".join(self.format(value).lines())
 
     def summary(self, value: JsonValue) -> str:
-        """Formats the beginning of a value. All of a large one would take seconds."""
+        """Formats the beginning of a value. Formatting all of it could take seconds."""
         if self.kind not in ("review", "frame"):  # These only count their parts.
             # Masks first, because a union may lose the tag that says where its secrets are.
             value = first_values(self.mask_secrets(value), iter(range(_SUMMARY_VALUES)))

@@ -325,7 +325,9 @@ async def _admit_if_known(http_request: HttpRequest, text: bytes) -> None:
         # The value may have fields with the same names.
         return {unquote(each.decode()).replace("\\/", "/") for each in found[:1] + found[-1:]}
 
-    for request_id in () if hasattr(http_request.state, "owner") else candidates("request_id"):
+    if hasattr(http_request.state, "owner"):
+        return
+    for request_id in candidates("request_id"):
         for name in ("token", "response_path"):
             for each in candidates(name):
                 if await owner_of(http_request, request_id, Credentials(**{name: each})) != ANYONE:
