@@ -172,6 +172,12 @@ class TestFiles:
         assert (made.kind, made.files[0].file_name) == (kind, name)
         assert file_content(made) == content
 
+    def test_error_hides_the_credentials_in_a_url(self) -> None:
+        with pytest.raises(Exception, match="can't be read") as raised:
+            draft(File.from_existing_remote("unknown://user:hunter2@host/report.pdf?signature=hunter2"))
+
+        assert "hunter2" not in str(raised.value)
+
     def test_flyte_file(self, tmp_path: Path) -> None:
         (tmp_path / "report.pdf").write_bytes(PDF)
 

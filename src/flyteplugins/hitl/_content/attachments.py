@@ -227,9 +227,8 @@ def _download(value: Any, workspace: Workspace) -> Path:
                 "exists, that its server is up, and that this process may read it.",
                 _MISSING_SECONDS if isinstance(error, FileNotFoundError) else seconds_to_retry(error),
             ) from None
-        raise CannotShow(
-            f"the file {value.path} can't be read: {error}. Check that it exists, and that this process may read it."
-        ) from None
+        reason = f"the file {value.path} can't be read: {error}. Check its URL, and that its library is installed."
+        raise CannotShow(reason.replace(value.path, without_secrets(value.path))) from None
     return copy
 
 

@@ -169,7 +169,9 @@ class BufferingMiddleware:
                 held.append(message)
             elif (long_body := await self._keep(connection, body)) is None:
                 held.clear()
-                await PlainTextResponse(_DISK_FULL, 503, SECURITY_HEADERS)(scope, receive, buffer)
+                await PlainTextResponse(_DISK_FULL, 503, SECURITY_HEADERS | {"Retry-After": "5"})(
+                    scope, receive, buffer
+                )
 
         try:
             await self._app(scope, receive, buffer)
