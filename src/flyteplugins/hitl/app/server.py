@@ -182,6 +182,8 @@ class _Server(uvicorn.Server):
             lifespan="off",
             server_header=False,
             timeout_graceful_shutdown=_SHUTDOWN_SECONDS,
+            # Clients such as httpx reuse a connection for 5 seconds, which is just when uvicorn would close it.
+            timeout_keep_alive=math.ceil(SILENT_SECONDS),
             proxy_headers=False,
             http=Connection,
             ws="none",
