@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import time
+from pathlib import Path
 
 import pytest
 from starlette.responses import PlainTextResponse
 from starlette.types import Message, Receive, Scope, Send
 
+from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
-from flyteplugins.hitl.app.application import BufferingMiddleware
+from flyteplugins.hitl._storage.store import Store
+from flyteplugins.hitl.app.application import BufferingMiddleware, create_app
 from tests.support.stub_servers import endless_server
 
 
@@ -29,7 +32,7 @@ def test_a_slow_reply_does_not_block(beginning: bytes) -> None:
 
 
 @pytest.mark.parametrize("pieces", [1, 2], ids=["short", "long, without room for a temporary file"])
-def test_reply_is_sent_after_the_app_is_done(pieces: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reply_is_sent_after_the_app_is_done(pieces: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise, a client that doesn't read would keep the app's slots."""
     events: list[str] = []
     monkeypatch.setattr("tempfile.tempdir", "/dev/full")
@@ -44,5 +47,6 @@ def test_reply_is_sent_after_the_app_is_done(pieces: int, monkeypatch: pytest.Mo
     async def send(message: Message) -> None:
         events.append(message["type"])
 
-    asyncio.run(BufferingMiddleware(app)({"type": "http"}, receive, send))
+    scope = {"type": "http", "app": create_app(Service(Store.at(str(tmp_path)))), "state": {}}
+    asyncio.run(BufferingMiddleware(app)(scope, receive, send))
     assert events == ["done", "http.response.start"] + ["http.response.body"] * pieces
