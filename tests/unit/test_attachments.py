@@ -178,6 +178,13 @@ class TestFiles:
 
         assert "hunter2" not in str(raised.value)
 
+    def test_name_leaves_out_the_signature_of_a_url(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(File, "open_sync", lambda *_: io.BytesIO(PDF))  # Flyte needs aiohttp for such a URL.
+
+        assert (
+            draft(File.from_existing_remote("https://host/report.pdf?signature=x")).files[0].file_name == "report.pdf"
+        )
+
     def test_flyte_file(self, tmp_path: Path) -> None:
         (tmp_path / "report.pdf").write_bytes(PDF)
 

@@ -182,7 +182,10 @@ def source_of(value: Any, workspace: Workspace) -> Source:
     """Opens bytes, a path or a `flyte.io.File`, or raises `CannotShow`."""
     if is_a(value, "flyte", "File"):
         path = folder_at(value.path) or _download(value, workspace)
-        return _open_path(path, value.name or value.path.rstrip("/").rpartition("/")[2])
+        # By default, Flyte names a file after the end of its URL, which may be a signature.
+        url = without_secrets(value.path) if value.path.startswith(("http://", "https://")) else value.path
+        is_named = value.name and not value.path.endswith(f"/{value.name}")
+        return _open_path(path, value.name if is_named else url.rstrip("/").rpartition("/")[2])
     if isinstance(value, (bytes, bytearray, memoryview)):
         content = bytes(value)
         return Source(content=content, media_type=media_type_of(content[:HEAD_BYTES]))
