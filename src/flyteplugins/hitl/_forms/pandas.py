@@ -164,4 +164,5 @@ def _index(index: Any, changes: FrameChanges) -> Any:
     first, step = _new_labels(index)
     # Pandas joins ranges that continue each other to one.
     added = pd.RangeIndex(first, first + len(changes.added) * step, step, name=index.name)
-    return kept.append(added).astype(index.dtype)
+    # Pandas 2 loses the step when it appends one label to an empty range.
+    return (added if isinstance(kept, pd.RangeIndex) and kept.empty else kept.append(added)).astype(index.dtype)
