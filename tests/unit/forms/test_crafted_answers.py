@@ -143,6 +143,7 @@ def test_rows_cannot_repeat_a_long_description_without_limit() -> None:
         pytest.param(dict[Literal["a", "b"], Any], {"c": 1}, id="a key of any value"),
         pytest.param(Open, {"count": "x"}, id="another name of a field"),
         pytest.param(Open, {"is_admin": True}, id="a hidden field"),
+        pytest.param(tuple[()], [1], id="an empty tuple"),
     ],
 )
 def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: object) -> None:
@@ -236,3 +237,9 @@ def test_upload_limits_apply_to_the_files_inside_a_type(data_type: Any, name: st
     field = AnswerForm(Annotated[data_type, limits]).form.file_field(name)
     assert field is not None
     assert field.limits == limits
+
+
+@pytest.mark.parametrize("data_type", [Scan, list[Page], RootModel[list[File]]])
+def test_upload_limits_on_a_class_are_not_ignored(data_type: Any) -> None:
+    with pytest.raises(UnsupportedType, match="Put it on each `File`"):
+        AnswerForm(Annotated[data_type, Upload(max_bytes=10)])

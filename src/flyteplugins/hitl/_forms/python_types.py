@@ -25,7 +25,7 @@ from pydantic.errors import PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
 from typing_extensions import NotRequired, Required, TypedDict, get_type_hints, is_typeddict
 
-from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, CustomType, Upload, custom_types
+from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, MAX_BYTES, MEDIA_TYPES, CustomType, Upload, custom_types
 from .._text import first_line
 from ..errors import UnsupportedType
 from .field_type import field_type_of
@@ -170,6 +170,8 @@ class AnswerSchema(GenerateJsonSchema):
             for part in self._parts(answer, set()):
                 self._check_files(part)
                 self._check_json_text(part)
+            for part in subschemas({"anyOf": [answer, *self.definitions.values()]}):
+                self._check_upload_limits(part)
             # Python can't put lists and dicts into a set, and classes decide which of their objects are equal.
             parts = (part for items in self._set_items for part in self._parts(items, set()))
             self.needs_workflow |= any(map(_may_be_unhashable, parts))
@@ -198,6 +200,13 @@ class AnswerSchema(GenerateJsonSchema):
         for part in self._parts(schema.get("contentSchema", {}), set()):
             if part.get(KIND) == "file" or part.get("format") == SECRET_FORMAT or "contentSchema" in part:
                 raise UnsupportedType("`Json[X]` can't contain files, secrets or more `Json`. Ask for `X` itself.")
+
+    def _check_upload_limits(self, schema: Schema) -> None:
+        """`Upload` doesn't reach the files in a class, because other fields may use it with other limits."""
+        if schema.keys() & {MAX_BYTES, MEDIA_TYPES} and schema.keys() & {"$ref", "properties", "oneOf"}:
+            *inner, _ = self._parts(schema, set())
+            if any(part.get(KIND) == "file" for part in inner):
+                raise UnsupportedType("`Upload` can't limit the files inside another class. Put it on each `File`.")
 
     def _check_files(self, schema: Schema) -> None:
         """Checks that no other type of a union can pass for a file. Its sender could choose the file's path."""

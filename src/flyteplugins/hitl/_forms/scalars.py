@@ -396,6 +396,8 @@ class JsonType(TextType):
             if not isinstance(content, dict):
                 raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
             check_count(self.node, len(content))
+        if self.node.get("maxItems") == 0 and content != []:  # `tuple[()]` has no items to make fields for.
+            raise InvalidValue("This list must stay empty. Send [].")
         return content
 
     @cached_property
