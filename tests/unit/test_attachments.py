@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import csv
 import dataclasses
 import io
 import json
 import os
+import threading
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from pathlib import Path
@@ -28,6 +30,7 @@ from flyteplugins.hitl import show
 from flyteplugins.hitl._content import store_attachments
 from flyteplugins.hitl._content.attachments import HEAD_BYTES, media_type_of
 from flyteplugins.hitl._content.converters import CONVERTERS, PREVIEW_BYTES
+from flyteplugins.hitl._core.concurrency import in_thread
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.blobs import Blobs
 from flyteplugins.hitl._storage.records import Attachment
@@ -64,6 +67,21 @@ class TestStoring:
 
         assert fingerprint(*first) == fingerprint(*again)
         assert len({fingerprint(*first), *(fingerprint(*other) for other in others)}) == 5
+
+    async def test_slow_conversions_leave_threads_for_pages_and_answers(self, blobs: Blobs) -> None:
+        started, may_finish, image = threading.Semaphore(0), threading.Event(), Pillow.new("L", (1, 1))
+
+        def save(file: io.BytesIO, **_: object) -> None:
+            started.release()
+            assert may_finish.wait(30)
+            file.write(png())
+
+        vars(image)["save"] = save
+        storing = asyncio.gather(*(store_attachments(image, blobs) for _ in range(8)))
+        for _ in range(8):
+            assert await asyncio.to_thread(started.acquire, timeout=30)
+        await in_thread(may_finish.set)
+        await storing
 
     async def test_names(self, tmp_path: Path, blobs: Blobs) -> None:
         for name in ("plot.png", "my plot.png"):

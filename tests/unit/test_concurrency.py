@@ -129,6 +129,21 @@ def test_in_thread_works_without_new_threads(monkeypatch: pytest.MonkeyPatch) ->
     assert asyncio.run(_in_a_thread_and_back()) == (5, True)
 
 
+def test_work_runs_once_if_the_system_refuses_another_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(_: threading.Thread) -> None:
+        raise RuntimeError("can't start new thread")
+
+    calls: list[int] = []
+    with ThreadPoolExecutor(1) as pool:
+        with monkeypatch.context() as patch:
+            patch.setattr("flyteplugins.hitl._core.concurrency._thread_pool", lambda *_: pool)
+            patch.setattr(threading.Thread, "start", refuse)
+            run_sync(in_thread(calls.append, 1))
+        pool.submit(calls.append, 2)
+
+    assert calls == [1, 2]
+
+
 def test_endless_work_does_not_keep_the_process_alive() -> None:
     done = subprocess.run([sys.executable, "-c", ENDLESS], check=True, capture_output=True, text=True, timeout=60)
 

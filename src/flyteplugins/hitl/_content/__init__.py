@@ -62,9 +62,9 @@ async def _store_attachment(thing: object, number: int, blobs: Blobs) -> Attachm
 
     with ExitStack() as folders:
         workspace = Workspace(get_folder=get_folder, stem=f"shown-{number + 1}")
-        shown = await in_thread(to_show_object, thing, workspace)
+        shown = await in_thread(to_show_object, thing, workspace, is_slow=True)
         _check_labels(shown)
-        draft = await in_thread(to_draft, shown, workspace)
+        draft = await in_thread(to_draft, shown, workspace, is_slow=True)
         files = []
         for each in draft.files:
             digest, size = await blobs.put(each.content)

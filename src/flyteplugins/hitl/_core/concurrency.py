@@ -91,19 +91,29 @@ def _cancel_tasks_and_close(loop: asyncio.AbstractEventLoop, seconds: float | No
 
 
 @functools.cache
-def _thread_pool(process: int) -> ThreadPoolExecutor:
+def _thread_pool(process: int, is_slow: bool) -> ThreadPoolExecutor:
     """Not the loop's default pool, which the author may have filled with blocking calls that wait for us."""
     # The default is up to 32 threads, even in a small container, and each has its own stack and heap.
-    return ThreadPoolExecutor(8, thread_name_prefix=f"flyteplugins-hitl-pool-{process}")
+    return ThreadPoolExecutor(8, thread_name_prefix=f"flyteplugins-hitl-{'slow' if is_slow else 'pool'}-{process}")
 
 
-async def in_thread(work: Callable[..., T], *arguments: Any) -> T:
-    """Works like `asyncio.to_thread`, but runs the work in this thread if the interpreter can't start new ones."""
-    call = partial(contextvars.copy_context().run, work, *arguments)
-    try:
-        running = asyncio.get_running_loop().run_in_executor(_thread_pool(os.getpid()), call)
-    except RuntimeError:
-        return work(*arguments)
+async def in_thread(work: Callable[..., T], *arguments: Any, is_slow: bool = False) -> T:
+    """Works like `asyncio.to_thread`, but runs the work in this thread if the interpreter can't start new ones.
+
+    Args:
+        is_slow: Uses other threads, so that pages and answers don't wait while a workflow prepares many questions.
+    """
+    calls, submitting = [partial(contextvars.copy_context().run, work, *arguments)], threading.Lock()
+
+    def run() -> T:
+        with submitting:
+            return calls.pop()()
+
+    with submitting:
+        try:
+            running = asyncio.get_running_loop().run_in_executor(_thread_pool(os.getpid(), is_slow), run)
+        except RuntimeError:
+            return calls.pop()()  # The pool may have queued the work anyway, and must not repeat it.
     try:
         return await running
     finally:

@@ -317,7 +317,7 @@ def _room_for(stored: StoredFile) -> AbstractAsyncContextManager[None]:
 
 
 async def store_table(table: FrameTable, blobs: Blobs) -> StoredFile:
-    digest, size = await blobs.put(await in_thread(table.to_bytes))
+    digest, size = await blobs.put(await in_thread(table.to_bytes, is_slow=True))
     return StoredFile(digest=digest, size=size, media_type="application/json", file_name="table.json")
 
 

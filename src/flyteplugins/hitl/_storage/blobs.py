@@ -170,7 +170,7 @@ class Blobs:
             OSError: The file can't be read.
             ChangedWhileRead: Something writes to the file.
         """
-        digest, size = await in_thread(_measure, content)
+        digest, size = await in_thread(_measure, content, is_slow=True)
         await self._objects.put(_path(digest), _verified_chunks(content, digest), size)
         return digest, size
 

@@ -241,7 +241,7 @@ async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None
     settings = Settings.from_environment()
     answer: AnswerSpec[Any]
     if is_frame_type(data_type):
-        answer = await in_thread(frame_spec, data_type, None if initial is UNSET else initial)
+        answer = await in_thread(frame_spec, data_type, None if initial is UNSET else initial, is_slow=True)
     else:
         answer = spec_for(data_type, labels=labels, max_characters=settings.max_characters)
     # The user's own types may block or call Flyte, so they can't run on this loop. It may be Flyte's.
