@@ -152,11 +152,29 @@ def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: P
     page.route("**/review/progress*", lambda route: route.continue_())
     page.evaluate("connection.check().then(() => dispatchEvent(new Event('pagehide')))")
     page.wait_for_timeout(300)  # Time for the correction to arrive, if it was sent.
+    save_decisions(app, request, {2: True})  # Makes the page combine the app's decisions with its own.
+    expect(page.locator("#review-decided")).to_have_text("2")
 
     held[0].continue_()
 
     all_kept(page)
-    assert app.decisions(request) == {0: False}
+    assert app.decisions(request) == {0: False, 2: True}
+    page.keyboard.press("k")
+    expect(page.locator(".review-kept")).to_have_text("Decided: Reject")
+
+
+def test_a_review_on_a_cluster_saves_its_decisions_when_the_app_is_back(browser: Browser, app: LocalApp) -> None:
+    request = app.review(texts(3))
+    with browser.new_page() as page:
+        page.goto(request.form_url.replace("127.0.0.1", "hitl.localhost"))
+        ready(page)
+        page.route("**/state?*", lambda route: route.abort())
+        page.keyboard.press("y")
+        expect(page.get_by_text("until the app is back")).to_be_visible()
+        page.unroute("**/state?*")
+
+        all_kept(page)
+    assert app.decisions(request) == {0: True}
 
 
 def test_two_reviewers_at_once(browser: Browser, app: LocalApp, page: Page) -> None:

@@ -43,7 +43,7 @@ class ReviewQueue {
 
   get pending() {
     const pending = new Map();
-    for (const batch of [...this.left, ...(this.sending ? [this.sending] : [])]) {
+    for (const batch of [...(this.sending ? [this.sending] : []), ...this.left]) {
       for (const [number, entries] of batch.changes) pending.set(number, entries);
     }
     for (const [number, entries] of this.waiting) pending.set(number, entries);

@@ -49,7 +49,7 @@ class Review {
     this.queue.flush();
     await this.show(this.number, { isQuiet: true });
     this.queue.report();
-    setInterval(() => { if (!document.hidden && !connection.isLost) this.refresh(); }, REFRESH_EVERY_MS);
+    setInterval(() => { if (!document.hidden && !(connection.isLost && IS_LOCAL)) this.refresh(); }, REFRESH_EVERY_MS);
   }
 
   listen() {
