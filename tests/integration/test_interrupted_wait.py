@@ -113,3 +113,29 @@ async def test_an_interrupted_question_is_closed_after_an_outage(
     await interrupt("waiting", proxy)
 
     await until_stored("responses", b"run_ended")
+
+
+@pytest.mark.parametrize("is_retry_first", [True, False])
+async def test_a_retry_never_gets_a_question_that_is_being_closed(
+    is_retry_first: bool, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.01)
+    closing = matching("GET", "/requests/") if is_retry_first else matching("PUT", "/responses/")
+    proxy.fail(closing, Fault.delay(0.5))
+    with entered(task_context(tmp_path)):
+        await interrupt("waiting", proxy, idempotency_key="release")
+        while not any(closing(*each, {}) for each in proxy.requests):  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        proxy.fail(matching("PUT", "/open/"), Fault.delay(1))
+
+        event = await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?", idempotency_key="release")
+
+        assert (await event.cancel.aio("It was still open.")).comment == "It was still open."
+
+
+async def test_a_question_that_was_asked_again_does_not_replace_itself(proxy: FaultProxy, tmp_path: Path) -> None:
+    with entered(task_context(tmp_path)):
+        events = [await hitl.new_event.aio("deploy", bool, prompt=each, idempotency_key="release") for each in "ABAA"]
+
+        assert events[2].request_id == events[3].request_id
+        assert (await events[2].cancel.aio()).status == "cancelled"

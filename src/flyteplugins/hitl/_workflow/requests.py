@@ -299,47 +299,48 @@ async def create_event(
         place = question.name, key, turn
         return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
 
-    endpoint = None
-    if items or show is not None or table is not None:
-        # Find the app first. If the store or the app is unavailable, the error comes before gigabytes are uploaded.
-        endpoint = await retry(find_endpoint)
-        question = await retry(partial(_with_content, runtime.service, question, items, show, table))
-    fingerprint = question.fingerprint()
-    occurrence = 1 if key is not None else attempt.count(origin.action, question.name, fingerprint)
-    if endpoint is None:
-        endpoint = await retry(find_endpoint)
-    # A script may run for months and ask with one key after another, so it looks up each of them.
-    earlier = attempt.earlier if origin.run != context.SCRIPT or context.is_in_task() else RequestHistory()
+    async with runtime.asking(origin, question.name):
+        endpoint = None
+        if items or show is not None or table is not None:
+            # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
+            endpoint = await retry(find_endpoint)
+            question = await retry(partial(_with_content, runtime.service, question, items, show, table))
+        fingerprint = question.fingerprint()
+        occurrence = 1 if key is not None else attempt.count(origin.action, question.name, fingerprint)
+        if endpoint is None:
+            endpoint = await retry(find_endpoint)
+        # A script may run for months and ask with one key after another, so it looks up each of them.
+        earlier = attempt.earlier if origin.run != context.SCRIPT or context.is_in_task() else RequestHistory()
 
-    async def create() -> tuple[Request, Response | None]:
-        return await runtime.service.ask(
-            question,
-            origin=origin,
-            task=context.task_name(),
-            turn=turn,
-            occurrence=occurrence,
-            idempotency_key=key,
-            timeout_seconds=timeout,
-            fingerprint=fingerprint,
-            earlier=earlier,
-            on_cancel=runtime.abandon,
+        async def create() -> tuple[Request, Response | None]:
+            return await runtime.service.ask(
+                question,
+                origin=origin,
+                task=context.task_name(),
+                turn=turn,
+                occurrence=occurrence,
+                idempotency_key=key,
+                timeout_seconds=timeout,
+                fingerprint=fingerprint,
+                earlier=earlier,
+                on_cancel=runtime.abandon,
+            )
+
+        links = await retry(runtime.service.links)
+        async with nullcontext() if key is None else _asking.acquire((origin, key)):
+            request, response = await retry(create)
+        link = FormLink(
+            request=request,
+            endpoint=endpoint,
+            token=links.token(request.request_id),
+            inbox_key=links.inbox_key(context.inbox_of(request)),
         )
-
-    links = await retry(runtime.service.links)
-    async with nullcontext() if key is None else _asking.acquire((origin, key)):
-        request, response = await retry(create)
-    link = FormLink(
-        request=request,
-        endpoint=endpoint,
-        token=links.token(request.request_id),
-        inbox_key=links.inbox_key(context.inbox_of(request)),
-    )
-    event = Event(WaitableRequest(link=link, answer=answer, runtime=runtime, interval=interval, validate=check))
-    try:
-        await runtime.announce(event, link, answer, response)
-    except asyncio.CancelledError:
-        runtime.abandon(request, event)
-        raise
+        event = Event(WaitableRequest(link=link, answer=answer, runtime=runtime, interval=interval, validate=check))
+        try:
+            await runtime.announce(event, link, answer, response)
+        except asyncio.CancelledError:
+            runtime.abandon(request, event)
+            raise
     if response is None and runtime.notifier is not None:
         runtime.notifier.notify(link, addresses, reminder)
         if callback is not None:

@@ -13,12 +13,12 @@ import threading
 import weakref
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent import futures
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .._core.concurrency import Once, background, has_flyte_loop, in_thread, run_sync
+from .._core.concurrency import Once, Slots, background, has_flyte_loop, in_thread, run_sync
 from .._core.settings import Settings, check_names, default_local_store
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
@@ -28,7 +28,7 @@ from .._flyte import context
 from .._flyte.env import app_name
 from .._flyte.runs import EndedRuns
 from .._forms.answer_spec import AnswerSpec
-from .._storage.records import CheckedEndpoint, Endpoint, Request, Response
+from .._storage.records import CheckedEndpoint, Endpoint, Origin, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import clean_line, flush_stderr
 from ..errors import AppUnavailable, HitlError, StoreUnavailable
@@ -61,7 +61,23 @@ class RequestTracker:
         self._open: dict[str, Request] = {}
         self._holders: defaultdict[str, list[weakref.finalize[..., object]]] = defaultdict(list)
         self._cancelled: set[str] = set()
+        self._timers: weakref.WeakValueDictionary[str, threading.Timer] = weakref.WeakValueDictionary()
+        self._asking: list[tuple[Origin, str]] = []
+        self._closing = Slots(sys.maxsize)  # A lock for each origin and name.
         service.outcome_listeners.append(self.on_closed)
+
+    @contextlib.asynccontextmanager
+    async def asking(self, origin: Origin, name: str) -> AsyncIterator[None]:
+        """Keeps abandoned requests with this name open during a block, which may be a retry that asks one again."""
+        with self._lock:
+            self._asking.append((origin, name))
+        try:
+            async with self._closing.acquire((origin, name)):
+                pass  # If one is being closed right now, the block must see the outcome.
+            yield
+        finally:
+            with self._lock:
+                self._asking.remove((origin, name))
 
     def hold(self, holder: object, request: Request) -> None:
         """Keeps a request open for as long as its holder, such as its event, exists."""
@@ -116,7 +132,9 @@ class RequestTracker:
                 del self._holders[request_id]
             is_abandoned = self._is_abandoned(request_id)
         if is_abandoned:
-            timer = threading.Timer(_GRACE_SECONDS, self._close_if_abandoned, [request_id])
+            if earlier := self._timers.get(request_id):
+                earlier.cancel()  # Each retry gets the full time.
+            timer = self._timers[request_id] = threading.Timer(_GRACE_SECONDS, self._close_if_abandoned, [request_id])
             timer.daemon = True
             timer.start()
 
@@ -142,8 +160,16 @@ class RequestTracker:
         check = None if request.process else await self._service.latest_check(request)
         if check is not None and check.is_open:
             return  # The app has promised to keep this answer. The next run will find and check it.
-        if is_exiting or self._is_abandoned(request.request_id):  # A retry may have asked it again by now.
+        if is_exiting:
             await self._service.end(request)
+            return
+        async with self._closing.acquire(asked := (request.origin, request.question.name)):
+            with self._lock:  # A retry may have asked it again by now.
+                is_unused = self._is_abandoned(request.request_id) and asked not in self._asking
+            if is_unused:
+                await self._service.end(request)
+            else:
+                self._release(request.request_id)
 
 
 class Runtime(ABC):
@@ -183,6 +209,10 @@ class Runtime(ABC):
 
     def abandon(self, request: Request, holder: object = None) -> None:  # noqa: B027
         """Gives up on a question because its caller was canceled and can't wait for it again."""
+
+    def asking(self, origin: Origin, name: str) -> contextlib.AbstractAsyncContextManager[None]:
+        """Keeps abandoned questions with this name open until a block has announced its question."""
+        return contextlib.nullcontext()
 
 
 class ProcessRuntime(Runtime):
@@ -290,6 +320,9 @@ class ProcessRuntime(Runtime):
         # Otherwise, the next attempt or another script may still need it.
         if not context.is_in_pod() and not context.is_shared(request):
             self._open_requests.abandon(request, holder)
+
+    def asking(self, origin: Origin, name: str) -> contextlib.AbstractAsyncContextManager[None]:
+        return self._open_requests.asking(origin, name)
 
     async def _maintain(self, requests: Sequence[Request]) -> None:
         """Keeps the app on the cluster running and the inbox up to date during waits."""
