@@ -164,19 +164,25 @@ async def with_timeout(seconds: float, call: Awaitable[T]) -> T:
     if sys.version_info >= (3, 11):
         async with asyncio.timeout(seconds):
             return await call
-    return await asyncio.wait_for(call, seconds)
+    task = asyncio.ensure_future(call)
+    task.add_done_callback(lambda done: done.cancelled() or done.exception())  # A canceled caller ignores errors.
+    try:
+        await asyncio.wait((task,), timeout=seconds)
+    except asyncio.CancelledError:
+        task.cancel()
+        await asyncio.wait((task,))
+        raise
+    if task.cancel():
+        await asyncio.wait((task,))
+        if task.cancelled():
+            raise asyncio.TimeoutError
+    return task.result()
 
 
 async def wait_for_event(event: asyncio.Event, seconds: float) -> bool:
-    """Waits for an event with a timeout, and returns whether it was set.
-
-    Before Python 3.12, `asyncio.wait_for` loses a cancellation that arrives together with the timeout.
-    """
-    waiting = asyncio.ensure_future(event.wait())
-    try:
-        await asyncio.wait((waiting,), timeout=seconds)
-    finally:
-        waiting.cancel()
+    """Waits for an event with a timeout, and returns whether it was set."""
+    with contextlib.suppress(asyncio.TimeoutError):
+        await with_timeout(seconds, event.wait())
     return event.is_set()
 
 
@@ -337,10 +343,12 @@ async def check_obstore() -> None:
         import obstore
         from obstore.store import MemoryStore
 
-        with contextlib.suppress(asyncio.TimeoutError):
-            await asyncio.wait_for(obstore.list_with_delimiter_async(MemoryStore()), _OBSTORE_SECONDS)
-            _checked_in = os.getpid()
-            return
+        listing = asyncio.ensure_future(obstore.list_with_delimiter_async(MemoryStore()))
+        for _ in range(10):  # In steps, so that time doesn't run out while the author's code blocks the loop.
+            await asyncio.wait((listing,), timeout=_OBSTORE_SECONDS / 10)
+            if listing.done():
+                _checked_in = os.getpid()
+                return
     raise StoreError(
         "This process was forked from one that had already used a store, and the store's client doesn't survive a "
         'fork. Start the process with `multiprocessing.get_context("spawn")`, or ask in the parent process.'

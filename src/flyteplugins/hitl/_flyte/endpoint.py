@@ -15,7 +15,7 @@ from urllib.parse import urlencode, urlsplit
 
 import httpx
 
-from .._core.concurrency import in_thread
+from .._core.concurrency import in_thread, with_timeout
 from .._core.settings import Settings, variable_of
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, proof_key
 from .._storage.objects import without_secrets
@@ -130,7 +130,7 @@ async def _fetch(url: str, seconds: float) -> httpx.Response:
     )
     async with httpx.AsyncClient(verify=context, trust_env=not is_local, timeout=seconds) as client:
         try:
-            return await asyncio.wait_for(_get_start(client, url, headers), seconds)
+            return await with_timeout(seconds, _get_start(client, url, headers))
         except (asyncio.TimeoutError, httpx.TimeoutException):
             raise TimeoutError(f"timed out: no complete answer within {seconds:g} seconds") from None
 

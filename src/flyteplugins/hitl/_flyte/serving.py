@@ -29,6 +29,7 @@ from flyte.syncify import syncify
 from flyteidl2.app import app_definition_pb2, app_payload_pb2
 from flyteidl2.core import tasks_pb2
 
+from .._core.concurrency import with_timeout
 from .._core.settings import ENDPOINT_PATTERN, PREFIX, Settings, variable_of
 from .._core.version import __version__
 from .._storage.objects import folder_at, without_secrets
@@ -187,7 +188,7 @@ def _format_condition(condition: Any) -> str:
 async def call_flyte(call: Callable[[], Awaitable[Any]], seconds: float = _CALL_SECONDS) -> Any:
     """Calls Flyte's client, which raises `ConnectError`."""
     try:
-        return await asyncio.wait_for(_on_flyte_loop.aio(call), seconds)
+        return await with_timeout(seconds, _on_flyte_loop.aio(call))
     except asyncio.TimeoutError:
         raise ConnectError(Code.DEADLINE_EXCEEDED, f"no answer within {seconds:g} seconds") from None
 
