@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,7 @@ from tests.support.flyte_backend import AppService, flyte_backend
 from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
 from tests.support.stores import RunningStore, open_store, use_env
 from tests.support.task_contexts import entered, task_context
+from tests.support.time_limits import shorten
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
@@ -122,6 +124,25 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(proxy: FaultProxy, s
     proxy.fail(matching("GET", "costs.csv"), Fault.status(403), times=2)
 
     event = await hitl.new_event.aio("deploy", data_type=bool, show=hitl.show.Table(File(path=f"{folder}/costs.csv")))
+
+    assert await event.status.aio() == "pending"
+
+
+@pytest.mark.parametrize("is_first_call", [True, False])
+async def test_a_blocked_loop_only_delays_a_call(
+    is_first_call: bool, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    event = await hitl.new_event.aio("deploy", data_type=bool)
+    shorten(monkeypatch, store_call=1, fork_check=1, first_try=0)
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "1")
+    if is_first_call:
+        monkeypatch.setattr("flyteplugins.hitl._core.concurrency._checked_in", None)
+
+    def train_model() -> None:
+        time.sleep(1.1)
+        shorten(monkeypatch, store_call=15)
+
+    asyncio.get_running_loop().call_soon(train_model)
 
     assert await event.status.aio() == "pending"
 

@@ -353,6 +353,9 @@ _FIRST_PAUSE = 0.25
 _LONGEST_PAUSE = 15.0
 _LONGEST_RETRY_PAUSE = 5.0
 
+_FIRST_TRY_SECONDS = 15.0
+"""The most that a first try counts toward the time limit. A large upload, or a blocked loop, isn't an outage."""
+
 
 def backoff(failures: int, longest: float | None = None) -> float:
     """The pause before the next retry, in seconds. It doubles with each failure."""
@@ -380,6 +383,8 @@ class Retries:
                 result = await work()
             except HitlError as error:
                 now = time.monotonic()
+                if not failures:
+                    began = max(began, now - _FIRST_TRY_SECONDS)
                 if error.retry_for_seconds != limit:
                     # An outage can look like a permission error for a moment, so each kind of error has its own timer.
                     limit, since = error.retry_for_seconds, now
