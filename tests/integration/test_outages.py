@@ -128,15 +128,10 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(proxy: FaultProxy, s
     assert await event.status.aio() == "pending"
 
 
-@pytest.mark.parametrize("is_first_call", [True, False])
-async def test_a_blocked_loop_only_delays_a_call(
-    is_first_call: bool, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_blocked_loop_only_delays_a_call(proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch) -> None:
     event = await hitl.new_event.aio("deploy", data_type=bool)
-    shorten(monkeypatch, store_call=1, fork_check=1, first_try=0)
+    shorten(monkeypatch, store_call=1, first_try=0)
     monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "1")
-    if is_first_call:
-        monkeypatch.setattr("flyteplugins.hitl._core.concurrency._checked_in", None)
 
     def train_model() -> None:
         time.sleep(1.1)

@@ -6,13 +6,23 @@ import asyncio
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from pathlib import Path
 
 import pytest
 
-from flyteplugins.hitl._core.concurrency import Once, Slots, in_daemon_thread, in_thread, run_sync, wait_for_event
+from flyteplugins.hitl._core.concurrency import (
+    Once,
+    Slots,
+    check_obstore,
+    in_daemon_thread,
+    in_thread,
+    run_sync,
+    wait_for_event,
+)
+from tests.support.time_limits import shorten
 
 AT_EXIT = """
 import asyncio, atexit
@@ -227,3 +237,12 @@ def test_owners_of_slots_take_turns(count: int) -> None:
 
     asyncio.run(flood())
     assert order.index("one") == 1
+
+
+@pytest.mark.asyncio
+async def test_a_blocked_loop_is_not_mistaken_for_a_fork(monkeypatch: pytest.MonkeyPatch) -> None:
+    shorten(monkeypatch, fork_check=1)
+    monkeypatch.setattr("flyteplugins.hitl._core.concurrency._checked_in", None)
+    asyncio.get_running_loop().call_soon(time.sleep, 1.1)
+
+    await check_obstore()
