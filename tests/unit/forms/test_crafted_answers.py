@@ -11,10 +11,11 @@ from typing import Annotated, Any, Literal, NamedTuple
 from uuid import UUID
 
 import pytest
-from flyte.io import File
+from flyte.io import Dir, File
 from pydantic import (
     AnyUrl,
     BaseModel,
+    BeforeValidator,
     Discriminator,
     EmailStr,
     Field,
@@ -22,8 +23,11 @@ from pydantic import (
     Json,
     JsonValue,
     RootModel,
+    Secret,
     SecretStr,
     Tag,
+    WithJsonSchema,
+    create_model,
 )
 from pydantic.json_schema import SkipJsonSchema
 
@@ -243,3 +247,48 @@ def test_upload_limits_apply_to_the_files_inside_a_type(data_type: Any, name: st
 def test_upload_limits_on_a_class_are_not_ignored(data_type: Any) -> None:
     with pytest.raises(UnsupportedType, match="Put it on each `File`"):
         AnswerForm(Annotated[data_type, Upload(max_bytes=10)])
+
+
+class Hidden(BaseModel):
+    file: SkipJsonSchema[File] | None = None
+    photo: File | SkipJsonSchema[None] = None
+    token: SecretStr | SkipJsonSchema[None] = Field(None, json_schema_extra={"x-group": "login"})
+
+
+class Opaque(BaseModel):
+    default: list[Scan]
+    metadata: list[Scan]
+
+    @classmethod
+    def __get_pydantic_json_schema__(cls, *_: Any) -> dict[str, Any]:
+        return {"type": "object"}
+
+
+@pytest.mark.parametrize(
+    "data_type",
+    [
+        Annotated[File, WithJsonSchema({"type": "object"})],
+        Annotated[SecretStr, WithJsonSchema({"type": "string"})],
+        Annotated[Secret[str], WithJsonSchema({"type": "string"})],
+        Annotated[list[File], Field(json_schema_extra={"items": {}})],
+        Annotated[File, BeforeValidator(lambda value: value, json_schema_input_type=dict)],
+        SkipJsonSchema[File] | None,
+        SkipJsonSchema[File] | dict[str, str],
+        SkipJsonSchema[SecretStr] | str,
+        Annotated[create_model("Folder", folder=(SkipJsonSchema[list[Dir]], [])), Json],
+        create_model("Skipped", file=(SkipJsonSchema[File], None)) | JsonValue,
+        create_model("Loose", file=(File, ...), __config__={"json_schema_extra": {"properties": {"file": {}}}}),
+        create_model("Aliased", file=(File, Field(alias="data")), data=(dict, ...)),
+        Scan | Annotated[list[int], WithJsonSchema({"type": "array"})],
+        Opaque,
+    ],
+)
+def test_files_and_secrets_cannot_be_hidden_from_the_app(data_type: Any) -> None:
+    with pytest.raises(UnsupportedType, match="SkipJsonSchema"):
+        AnswerForm(data_type)
+
+
+def test_hiding_a_field_or_none_keeps_files_and_secrets_protected() -> None:
+    form, forged = AnswerForm(Hidden), {"path": "/etc/passwd"}
+    assert form.errors({"file": forged, "photo": forged}).keys() == {"file", "photo"}
+    assert "hunter2" not in str(form.form.mask_secrets(form.parse_json({"token": "hunter2"})))

@@ -10,7 +10,8 @@ import functools
 import math
 import re
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
@@ -21,8 +22,9 @@ from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from pydantic import JsonValue, NaiveDatetime, TypeAdapter
-from pydantic.errors import PydanticUserError
+from pydantic.errors import PydanticInvalidForJsonSchema, PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
+from pydantic_core import PydanticOmit
 from typing_extensions import NotRequired, Required, TypedDict, get_type_hints, is_typeddict
 
 from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, MAX_BYTES, MEDIA_TYPES, CustomType, Upload, custom_types
@@ -34,6 +36,9 @@ from .validation import CASE, ENGINE, FLAGS, STRIP, InvalidValue, Node, Schema, 
 
 _HARMLESS_EXTRAS = frozenset({"title", "description", "examples", "deprecated", "readOnly", "writeOnly"})
 """Keywords in `json_schema_extra` that don't change which answers are valid."""
+
+_STRUCTURE = f"type format properties additionalProperties propertyNames items prefixItems anyOf oneOf $ref {KIND}"
+"""The keywords that tell the app where files and secrets are."""
 
 # The core schemas, rules and settings of pydantic that the JSON Schema expresses, or that don't matter for forms.
 # Anything else, such as a rule that a later version of pydantic adds, is left to the workflow.
@@ -142,13 +147,20 @@ class AnswerSchema(GenerateJsonSchema):
         self._depth = 0
         self._unions: list[Schema] = []
         self._set_items: list[Schema] = []
+        self._shown: list[Schema] = []
+        self._shared: list[Schema] = []  # Fields that may get the value of another field, through an alias.
+        self._hidden: dict[int, Schema] = {}
 
     def generate_inner(self, schema: Any) -> Schema:
         self._depth += 1
         try:
             answer = super().generate_inner(schema)
-        finally:  # `SkipJsonSchema` works by raising an error.
+        except (PydanticOmit, PydanticInvalidForJsonSchema):  # Pydantic may skip this part, and go on.
+            self._hidden[id(schema)] = schema
+            raise
+        finally:
             self._depth -= 1
+        self._shown.append(schema)
         if schema["type"] in ("date", "time", "datetime", "timedelta", "decimal"):
             limits = {keyword: schema.get(name) for name, keyword in _LIMIT_KEYWORDS.items()}
             answer |= {keyword: _limit_as_text(limit) for keyword, limit in limits.items() if limit is not None}
@@ -163,6 +175,7 @@ class AnswerSchema(GenerateJsonSchema):
             self._set_items.append(answer.get("items", {}))
         if not self._depth:
             # The references of recursive types can be resolved only at the end.
+            self._check_disguises({each["ref"]: each for each in schema.get("definitions", ())})
             for union in self._unions:
                 _check_union([self.resolve_ref_schema(each) for each in union.get("anyOf", ())])
                 # Pydantic also tries to read the other types as durations, and gives up if one is too long.
@@ -194,6 +207,25 @@ class AnswerSchema(GenerateJsonSchema):
         if members := schema.get("anyOf") or schema.get("oneOf"):
             return [each for member in members for each in self._variants(member)]
         return [] if schema.get("type") == "null" else [schema]
+
+    def _check_disguises(self, definitions: Mapping[str, Schema]) -> None:
+        """Checks that the JSON Schema shows every file and secret that an answer can reach."""
+        replaced = {id(each): each for each in self._shown if _is_replaced(each)}
+        disguised = [*self._shared, *replaced.values()]
+        for schema in self._shown if self._hidden or replaced else ():
+            # The app rejects values for hidden fields, unless it takes the whole object for something else.
+            if schema["type"] in ("union", "json") or callable(schema.get("discriminator")):
+                parts = set(map(id, _core_parts(schema, dict(definitions))))
+                disguised += (self._hidden[each] for each in parts & self._hidden.keys())
+                if parts & replaced.keys():  # The app may accept a value for one type that pydantic reads as another.
+                    disguised.append(schema)
+        if any(map(_is_file_or_secret, _core_parts(disguised, dict(definitions)))):
+            raise UnsupportedType(
+                "The JSON Schema of a file or secret is replaced or hidden, so the app can't protect it. Remove what "
+                "changes the schema, such as `WithJsonSchema`, `SkipJsonSchema`, `json_schema_extra` or "
+                "`__get_pydantic_json_schema__`, from it and from the types that contain it. Its field can't share a "
+                "name or alias with another one."
+            )
 
     def _check_json_text(self, schema: Schema) -> None:
         """The app sees `Json[...]` as text. It wouldn't check the paths of files in it, or encrypt secrets."""
@@ -300,7 +332,7 @@ class AnswerSchema(GenerateJsonSchema):
         return answer
 
     def model_schema(self, schema: Any) -> Schema:
-        reference = _flyte_reference(schema["cls"])
+        reference = flyte_reference(schema["cls"])
         if reference in _REFERENCES:
             raise UnsupportedType(f"`flyte.io.{reference}` only refers to data. {_REFERENCES[reference]}")
         if reference == "File":
@@ -340,11 +372,13 @@ class AnswerSchema(GenerateJsonSchema):
         kept = {name: field for name, _, field in named_required_fields if not field.get("init_only")}
         aliases = {name: self._get_alias_name(field, name) for name, field in kept.items()}
         self._fields = Fields(aliases, has_more_input=len(kept) < len(named_required_fields))
-        if self._config.extra == "allow":
+        names = Counter(each for name, _, field in named_required_fields for each in {*_names_of(name, field)})
+        self._shared += (
+            field for name, _, field in named_required_fields if any(names[each] > 1 for each in _names_of(name, field))
+        )
+        if self._config.extra == "allow" and (taken := sorted(names.keys() - answer["properties"].keys())):
             # Otherwise, an extra field could set a hidden one, or one with several names, without any check.
-            names = {each for name, _, field in named_required_fields for each in _names_of(name, field)}
-            if taken := sorted(names - answer["properties"].keys()):
-                answer["propertyNames"] = {"not": {"enum": taken}}
+            answer["propertyNames"] = {"not": {"enum": taken}}
         return answer
 
     def _get_alias_name(self, field: Any, name: str) -> str:
@@ -366,12 +400,49 @@ def _names_of(name: str, field: Any) -> list[str]:
     ]
 
 
+def _core_parts(part: Any, unseen: dict[str, Schema]) -> Iterator[Schema]:
+    """Yields all core schemas in `part`. It follows each reference once, and removes it from `unseen`."""
+    if isinstance(part, dict) and isinstance(part.get("type"), str):
+        yield part
+        yield from _core_parts(unseen.pop(part.get("schema_ref", ""), None), unseen)
+        part = [each for name, each in part.items() if name not in ("metadata", "default")]
+    if isinstance(part, (dict, list, tuple)):
+        for each in part.values() if isinstance(part, dict) else part:
+            yield from _core_parts(each, unseen)
+
+
+def _is_file_or_secret(schema: Schema) -> bool:
+    if isinstance(cls := schema.get("cls"), type):
+        return hasattr(cls, "get_secret_value") or flyte_reference(cls) is not None
+    return getattr(schema.get("function"), "__qualname__", "").startswith("Secret.")
+
+
+def _is_replaced(schema: Schema) -> bool:
+    """Whether the author may have changed the structure of a core schema's JSON Schema."""
+    cls = schema.get("cls")
+    extras = (
+        (schema.get("metadata") or {}).get("pydantic_js_extra"),
+        getattr(cls, "model_config", getattr(cls, "__pydantic_config__", {})).get("json_schema_extra"),
+        schema.get("root_model") and schema["cls"].model_fields["root"].json_schema_extra,
+    )
+    return (
+        "json_schema_input_schema" in schema
+        or any(callable(extra) or set(extra or ()) & {*_STRUCTURE.split()} for extra in extras)
+        # For a model, only the author's own functions aren't in the schema.
+        or not all(_is_in_schema(function, "model", {}) for function in _schema_functions(schema))
+    )
+
+
+def _schema_functions(schema: Schema) -> list[Any]:
+    metadata = schema.get("metadata") or {}
+    return [*metadata.get("pydantic_js_functions", ()), *metadata.get("pydantic_js_annotation_functions", ())]
+
+
 def _has_hidden_rules(schema: Any, answer: Mapping[str, Any]) -> bool:
     """Whether a core schema checks or changes more than its JSON Schema says."""
     metadata = schema.get("metadata") or {}
     functions = [schema["function"]["function"]] if schema["type"].startswith("function-") else []
-    for name in ("pydantic_js_functions", "pydantic_js_annotation_functions"):
-        functions.extend(metadata.get(name) or ())
+    functions += _schema_functions(schema)
     return (
         not _is_known(schema)
         or not all(_is_in_schema(function, schema["type"], answer) for function in functions)
@@ -453,7 +524,7 @@ def _limit_as_text(limit: Any) -> str:
     return str(limit.isoformat() if hasattr(limit, "isoformat") else limit)
 
 
-def _flyte_reference(cls: type) -> str | None:
+def flyte_reference(cls: type) -> str | None:
     """Returns `File`, `DataFrame` or `Dir` for Flyte's references to stored data."""
     names = [each.__name__.partition("[")[0] for each in cls.__mro__ if each.__module__.startswith("flyte.io")]
     return next((name for name in names if name in ("File", *_REFERENCES)), None)
@@ -498,6 +569,8 @@ def schema_of(annotation: Any, named: str) -> tuple[TypeAdapter[Any], Schema, An
         return adapter, generator.generate(adapter.core_schema), generator
     except UnsupportedType as error:
         raise UnsupportedType(f"`data_type={named}` is not supported. {error}") from None
+    except PydanticOmit:
+        raise UnsupportedType(f"`data_type={named}` is hidden by `SkipJsonSchema`. Only use it on fields.") from None
     except (PydanticUserError, TypeError, NameError) as error:
         # Pydantic's advice to allow arbitrary types doesn't help here.
         reason = first_line(error).partition(" Set `arbitrary_types_allowed")[0].rstrip(". ")
@@ -566,11 +639,16 @@ def to_pydantic_type(annotation: Any, within: frozenset[Any] = frozenset()) -> A
         return Annotated[annotation, custom_types[annotation]]
     if is_typeddict(annotation):
         return _as_known_typed_dict(annotation, within)
+    return map_arguments(annotation, lambda part: to_pydantic_type(part, within))
+
+
+def map_arguments(annotation: Any, convert: Callable[[Any], Any]) -> Any:
+    """Converts the types directly inside a type, such as the `X` of `list[X]`."""
     origin, arguments = get_origin(annotation), get_args(annotation)
     if not arguments or origin is Literal:
         return annotation
     parts = arguments[:1] if origin is Annotated else arguments
-    shown = (*(to_pydantic_type(part, within) for part in parts), *arguments[len(parts) :])
+    shown = (*map(convert, parts), *arguments[len(parts) :])
     if all(one is other for one, other in zip(shown, arguments, strict=True)):
         return annotation
     if origin is Annotated:
