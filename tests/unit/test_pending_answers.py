@@ -55,6 +55,8 @@ RESULTS: tuple[tuple[object, list[tuple[str, str]]], ...] = (
     (True, []),
     ((), []),
     (False, [(WHOLE, NO_REASON)]),
+    ("", [(WHOLE, NO_REASON)]),
+    ({"price": " "}, [("value.price", NO_REASON)]),
     ("  Too high.\n", [(WHOLE, "Too high.")]),
     (("Too high.",), [(WHOLE, "Too high.")]),
     ({"price": "Too high."}, [("value.price", "Too high.")]),
@@ -99,7 +101,7 @@ async def test_raised_reasons(validate: Validate, expected: list[tuple[str, str]
     assert await reasons_of(wrapped(validate)) == expected
 
 
-@pytest.mark.parametrize("result", [5, "", [1], {"price": 5}])
+@pytest.mark.parametrize("result", [5, [1], {"price": 5}])
 async def test_invalid_return_values(result: object) -> None:
     with pytest.raises(TypeError, match=r"(?s)`validate=` returned .*Return None or True to accept, False"):
         await run_validator(returning(result), 3)
@@ -197,7 +199,7 @@ async def test_many_or_long_reasons_are_cut_off() -> None:
     assert len(reason) == MAX_REASON_CHARACTERS + 1
 
 
-@pytest.mark.parametrize("reasons", [5, {"a": 5}, ""])
+@pytest.mark.parametrize("reasons", [5, {"a": 5}])
 async def test_invalid_rejects_other_types(reasons: Any) -> None:
     with pytest.raises(TypeError, match=r"reason|must be paths"):
         Invalid(reasons)

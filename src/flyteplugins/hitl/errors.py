@@ -350,8 +350,6 @@ def _by_field(reasons: object) -> Iterator[FieldError]:
         for reason in (some,) if isinstance(some, str) else some:
             if not isinstance(reason, str):
                 raise TypeError(f"The reason is {type_of(reason)}. {_REASON}")
-            if not reason.strip():
-                raise TypeError(f"The reason is empty. {_REASON}")
             yield FieldError(field="value" if field in ("", "value") else f"value.{field}", reason=reason)
 
 
