@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import pkgutil
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from decimal import Decimal
@@ -441,3 +441,34 @@ def test_a_tool_can_take_a_file_or_text() -> None:
 
     with answers({"summarize": True}):
         assert summarize("notes") == "notes"
+
+
+def test_text_never_becomes_a_file() -> None:
+    @hitl.requires_approval
+    def merge(sources: list[File | str], into: File | None = None) -> bool:
+        return sources == ["notes", File(path="a.txt")]
+
+    with answers({"merge": True}):
+        assert merge(["notes", File(path="a.txt")])
+        invalid: Any
+        for invalid in ("b.txt", {}):
+            with pytest.raises(InvalidParameter, match="`into` is invalid"):
+                merge([], invalid)
+
+
+def test_an_iterable_is_edited_as_a_list() -> None:
+    @hitl.requires_approval
+    def add(numbers: Iterable[int]) -> int:
+        return sum(numbers)
+
+    with answers({"add": in_turn(True, edited(numbers=[5]))}):
+        assert (add([1, 2]), add((3, 4))) == (3, 5)
+
+
+def test_an_edit_to_an_equal_value_of_another_type_is_reported() -> None:
+    @hitl.requires_approval
+    def configure(options: dict[str, Any], weights: list[float]) -> str:
+        return "Done."
+
+    with answers({"configure": edited(options={"force": True})}):
+        assert configure({"force": 1}, [1]).endswith('{"options": {"force": true}}')

@@ -7,11 +7,12 @@ import copy
 import dataclasses
 import inspect
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from types import SimpleNamespace, UnionType
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
+from types import GenericAlias, SimpleNamespace, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 
-from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic import BaseModel, BeforeValidator, TypeAdapter, ValidationError
 from pydantic.errors import PydanticUserError
 from pydantic.fields import FieldInfo
 from pydantic_core import to_json
@@ -24,7 +25,7 @@ from ..errors import InvalidParameter
 from .answer_spec import PydanticSpec, spec_for
 from .choices import ToolCallType
 from .form import check_sendable
-from .python_types import as_python, infer_type, to_pydantic_type
+from .python_types import as_python, flyte_reference, infer_type, map_arguments, to_pydantic_type
 from .scalars import HIDDEN
 
 _INJECTED = {
@@ -49,7 +50,7 @@ class Parameters:
         """Without `*args` and `**kwargs`. An edit of those could replace other arguments."""
         for name, each in self._parameters.items():
             if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
-                hint = _resolve_hint(each.annotation, function)
+                hint = _argument_type(_resolve_hint(each.annotation, function))
                 if each.default is None and hint is not Any:
                     hint = Union[hint, None]  # noqa: UP007  # Not every hint supports `|`.
                 self._hints[name] = Annotated[hint, each.default] if isinstance(each.default, FieldInfo) else hint
@@ -82,9 +83,7 @@ class Parameters:
     def coerce(self, name: str, value: Any) -> Any:
         """Converts an argument to its type. Some frameworks pass the model's JSON as it is."""
         hint = self._hints.get(name, Any)
-        # Pydantic would try the other types of the union too, and Flyte's `File` crashes on text.
-        is_text = type(value) is str and get_origin(hint) in (Union, UnionType) and str in get_args(hint)
-        if is_text or value is self._parameters[name].default:
+        if value is self._parameters[name].default:
             return value
         try:
             adapter: TypeAdapter[Any] = TypeAdapter(to_pydantic_type(hint))
@@ -168,6 +167,17 @@ def to_stable_json(value: Any, *, secrets: bool = False) -> Any:
     return json.loads(to_json(repr(value) if isinstance(value, bytes) else value, inf_nan_mode="strings"))
 
 
+def is_edited(before: Any, after: Any) -> bool:
+    """Whether two values differ as JSON, in which `1` equals `1.0`, but not `true`."""
+
+    def number(text: str) -> tuple[Decimal]:
+        return (Decimal(text),)
+
+    texts = (json.dumps(to_stable_json(each)) for each in (before, after))
+    one, other = (json.loads(text, parse_int=number, parse_float=number) for text in texts)
+    return bool(one != other)
+
+
 def strings_in(value: Any) -> Iterator[str]:
     """Yields all keys and strings of a JSON value."""
     if isinstance(value, str):
@@ -184,6 +194,23 @@ def _resolve_hint(annotation: Any, function: Callable[..., Any]) -> Any:
         return get_type_hints(holder, getattr(inspect.unwrap(function), "__globals__", {}), include_extras=True)["hint"]
     except NameError:
         return Any
+
+
+def _argument_type(hint: Any) -> Any:
+    """Replaces the types that pydantic can't convert an argument to."""
+    cls = get_origin(hint) or hint
+    if cls is Iterable:  # Pydantic would return an iterator, which can't be both shown and passed on.
+        hint = GenericAlias(list, get_args(hint) or (Any,))
+    elif isinstance(cls, type) and flyte_reference(cls) in ("File", "Dir"):
+        return Annotated[hint, BeforeValidator(_require_path)]
+    return map_arguments(hint, _argument_type)
+
+
+def _require_path(value: Any) -> Any:
+    # Flyte's own validator crashes without one, even if another type of a union matches.
+    if not isinstance(value, BaseModel) and not (isinstance(value, dict) and isinstance(value.get("path"), str)):
+        raise ValueError("expected an object with a `path`")
+    return value
 
 
 def _parts(hint: Any) -> Iterator[Any]:

@@ -18,7 +18,7 @@ from .._core.concurrency import in_daemon_thread
 from .._core.event import Event, wait_or_close
 from .._core.types import Status
 from .._flyte import context
-from .._forms.tool_arguments import Parameters, strings_in, to_stable_json
+from .._forms.tool_arguments import Parameters, is_edited, strings_in, to_stable_json
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
@@ -130,8 +130,8 @@ class ToolCall:
             event = await self._ask(number, earlier)
             request_id = event.request_id
             decided_by, edits = await self._wait(event)
-        now, before = to_stable_json(self._arguments), to_stable_json(self._proposed)
-        self._changes = {name: value for name, value in now.items() if value != before[name]}
+        now = to_stable_json(self._arguments)
+        self._changes = {name: value for name, value in now.items() if self._is_edited(name)}
         return CallStart(
             nonce=new_nonce(),
             origin=self._origin,
@@ -213,7 +213,10 @@ class ToolCall:
             await self._create(self._remembered_path(), Record(nonce=new_nonce()))
         as_json: Any = await in_daemon_thread(partial(self._spec.to_json, answer, is_valid=True))
         edits = as_json["arguments"].items()
-        return "person", {name: value for name, value in edits if answer["arguments"][name] != self._proposed[name]}
+        return "person", {name: value for name, value in edits if self._is_edited(name)}
+
+    def _is_edited(self, name: str) -> bool:
+        return is_edited(self._proposed[name], self._bound.arguments[name])
 
     async def _validate(self, when: Callable[..., object], answer: Mapping[str, Any]) -> None:
         try:
