@@ -311,6 +311,12 @@ def test_decisions_are_not_converted_again_for_each_invalid_one(site: Site) -> N
     assert converted.count(19) == 1
 
 
+def test_the_limit_for_long_names_applies_to_all_decisions_together(site: Site) -> None:
+    link, decision = ask(site, 2, dict[str, list[int]]), {"k" * 50_000: [1] * 400}
+    assert save_decisions(site, link, {0: decision}).status_code == 200
+    assert "bytes of long names" in save_decisions(site, link, {1: decision}).text
+
+
 def test_a_decision_that_is_too_large_for_a_form_can_be_replaced(site: Site) -> None:
     link = ask(site, 1, list[int])
     assert save_decisions(site, link, {0: [1] * 20_000}).status_code == 200

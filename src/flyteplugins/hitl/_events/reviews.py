@@ -174,8 +174,9 @@ def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
         paths += long_path_bytes(value)
         if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
             reason = (
-                f"All decisions together are too long. The limit is {MAX_DECISIONS_BYTES:,} bytes and "
-                f"{MAX_CHANGE_PARTS:,} values. Shorten some of them."
+                f"All decisions together are too long. The limit is {MAX_DECISIONS_BYTES:,} bytes, "
+                f"{MAX_CHANGE_PARTS:,} values, and {MAX_PATH_BYTES:,} bytes of long names, counting each name once for "
+                "every value under it. Shorten some of them."
             )
             raise InvalidAnswer(FieldError(field="decisions", reason=reason))
 
