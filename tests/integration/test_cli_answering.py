@@ -5,6 +5,7 @@ from __future__ import annotations
 import getpass
 import json
 import os
+import subprocess
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -14,7 +15,7 @@ from flyte.io import File
 from pydantic import BaseModel, SecretStr
 
 from flyteplugins.hitl import Channel, Upload
-from tests.support.cli import hitl, terminal_command
+from tests.support.cli import COMMAND, cli_environment, hitl, terminal_command
 from tests.support.sites import Asker, Question, local_app
 from tests.support.stores import read_objects
 
@@ -391,3 +392,13 @@ def test_reviews_take_json_but_have_no_prompt(local_store: str) -> None:
     assert (short.code, done.code) == (5, 0)
     assert outcome is not None
     assert outcome.value == [True, False]
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs Linux")
+def test_an_answer_succeeds_even_if_its_confirmation_cannot_be_printed(local_store: str) -> None:
+    question = Asker(local_store).ask(data_type=int)
+    with open("/dev/full", "w") as full:
+        command = [*COMMAND, "answer", question.request_id, "7", "--store", local_store]
+        done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, env=cli_environment())
+
+    assert (done.returncode, done.stderr) == (0, "Answer accepted: 7\n")

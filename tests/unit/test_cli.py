@@ -85,7 +85,7 @@ def test_examples_in_the_help_are_valid(command: click.Command) -> None:
         (errors.RequestNotFound("x"), ExitCode.NOT_FOUND),
         (errors.DeadlinePassed("x", None), ExitCode.CLOSED),
         (errors.Invalid("x"), ExitCode.REJECTED),
-        (errors.TooManyRequests("x"), ExitCode.REJECTED),
+        (errors.TooManyRequests("x"), ExitCode.STORE),
         (errors.StoreUnavailable("x"), ExitCode.STORE),
         (errors.StoreRefused("x"), ExitCode.STORE),
         (errors.DamagedRecord("x"), ExitCode.FAILED),

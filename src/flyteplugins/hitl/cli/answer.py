@@ -120,7 +120,7 @@ async def cancel(session: Session, request_id: str, reason: str) -> None:
     if outcome.status != "cancelled":  # Someone has just answered.
         _fail_closed(session, request, cannot_cancel_error(request, outcome))
     content = {"request_id": request.request_id, "outcome": outcome_as_json(request, outcome)}
-    session.output.result(content, f"Canceled “{clean_line(request.question.name)}”.")
+    session.output.confirm(content, f"Canceled “{clean_line(request.question.name)}”.")
 
 
 def _fail_closed(session: Session, request: Request, error: RequestClosed) -> NoReturn:
@@ -165,13 +165,13 @@ async def _send(session: Session, request: Request, submission: Submission, *, w
         if result.errors:
             # The workflow has already rejected this answer, which was sent earlier with the same idempotency key.
             raise InvalidAnswer(*result.errors)
-        session.output.result(
+        session.output.confirm(
             {"request_id": request.request_id, "outcome": None, "check": check_as_json(result)},
             "Answer saved. The workflow checks it before accepting it. To see the result, run "
             f"`flyte hitl show {request.request_id}`. To wait for it, use --wait.",
         )
         return
-    session.output.result(
+    session.output.confirm(
         {"request_id": request.request_id, "outcome": outcome_as_json(request, result)},
         f"Answer accepted: {short_answer(request, result) or '(empty)'}",
     )

@@ -59,11 +59,11 @@ _EXIT_CODES: dict[type[HitlError], ExitCode] = {
     RequestClosed: ExitCode.CLOSED,
     ReviewMoved: ExitCode.CLOSED,
     InvalidAnswer: ExitCode.REJECTED,
-    TooManyRequests: ExitCode.REJECTED,
     BodyTooLarge: ExitCode.REJECTED,
     MediaTypeRefused: ExitCode.REJECTED,
     StoreUnavailable: ExitCode.STORE,
     StoreRefused: ExitCode.STORE,
+    TooManyRequests: ExitCode.STORE,
 }
 
 
@@ -118,6 +118,14 @@ class Output:
         else:
             self.print(text)
 
+    def confirm(self, content: Mapping[str, Any], text: str) -> None:
+        """Prints the result of a change. It is already stored, so the command succeeds even if this fails."""
+        try:
+            self.result(content, text)
+        except OSError:
+            _discard_stdout()
+            self.note(json.dumps(content) if self.as_json else text)
+
     def note(self, text: str) -> None:
         """Prints a message that is not part of the result."""
         _print(clean(text), sys.stderr)
@@ -149,6 +157,12 @@ def _print(text: str, stream: TextIO) -> None:
         if stream is not sys.stderr:
             raise
         flush_stderr()  # A lost message must not change the result or the exit code.
+
+
+def _discard_stdout() -> None:
+    # Otherwise, Python would try to write the rest at exit, and report the error again.
+    with contextlib.suppress(OSError):
+        sys.stdout.close()
 
 
 def _is_terminal(stream: TextIO | None) -> bool:
@@ -240,9 +254,7 @@ def command(
             except OSError as error:
                 if error.errno != errno.ENOSPC:
                     raise
-                # Otherwise, Python would try to write the rest at exit, and report the error again.
-                with contextlib.suppress(OSError):
-                    sys.stdout.close()
+                _discard_stdout()
                 output.fail(HitlError(f"Can't write the output: {error.strerror}."))
 
         return click.command(name, epilog=examples(*lines))(common_options(run))
