@@ -663,6 +663,20 @@ def test_large_answer_does_not_wait_for_another_link(broken: FaultySite, encodin
         broken.proxy.clear()
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_large_answers_of_many_questions_are_not_in_memory_at_once(site: Site) -> None:
+    links = [site.ask(str, max_characters=4 * MB, run_name="large", name=f"q{number}") for number in range(6)]
+    for link in links:
+        site.answer(link, "😀" + "x" * 3 * MB)  # Python needs four bytes for each character.
+    inbox = f"/?inbox={site.inbox_key(links[0])}&closed=true"
+    before = reset_peak_memory(site)
+    with ThreadPoolExecutor(13) as threads:
+        pages = threads.map(site.client.get, [inbox, *(link.form_url for link in links)])
+        late = threads.map(lambda link: send_rows(site, link, 1, "x"), links)
+        assert [reply.status_code for reply in (*pages, *late)] == [200] * 7 + [409] * 6
+    assert memory_of(site) - before < 105 * MB
+
+
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})

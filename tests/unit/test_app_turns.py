@@ -10,8 +10,8 @@ from starlette.requests import HTTPConnection
 
 from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.service import Service
-from flyteplugins.hitl._storage.store import Store
-from flyteplugins.hitl.app.state import AppState, turn
+from flyteplugins.hitl._storage.store import Store, reserve_memory
+from flyteplugins.hitl.app.state import AppState, Limits, turn
 
 
 @pytest.mark.anyio
@@ -37,3 +37,26 @@ async def test_busy_question_only_pauses_for_others_that_are_not_busy(local_stor
     assert (await pauses("busy"), await pauses("other")) == (True, False)
     limits.charge("other", 10)
     assert not limits.must_pause("busy")
+
+
+@pytest.mark.anyio
+async def test_requests_with_large_answers_run_two_at_a_time_and_let_small_ones_pass() -> None:
+    limits, done = Limits(), asyncio.Event()
+    running: list[str] = []
+
+    async def read(owner: str) -> None:
+        async with limits.metered(owner, limits.reads):
+            await asyncio.gather(reserve_memory(), reserve_memory())
+            running.append(owner)
+            await done.wait()
+
+    reading = asyncio.gather(*map(read, "abcdefgh"))
+    await asyncio.sleep(0)
+    async with limits.metered("small", limits.reads):
+        assert running == ["a", "b"]
+    done.set()
+    await reading
+    await reserve_memory()  # A task that outlives its request must not take a slot.
+    await asyncio.sleep(0)
+    async with limits.large_answers.acquire(), limits.large_answers.acquire():
+        assert running == list("abcdefgh")

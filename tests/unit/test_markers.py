@@ -107,12 +107,12 @@ async def test_answers_of_closed_questions_are_read_a_few_at_a_time(
 
     async def response(request: Request) -> Response | None:
         read.append(request.request_id)
-        return await Service.response(service, request)
+        return await Service.brief_response(service, request)
 
-    monkeypatch.setattr(service, "response", response)
+    monkeypatch.setattr(service, "brief_response", response)
     async for _ in closed_requests(service, 20, ALL_QUESTIONS):
         break
-    assert len(read) < 10
+    assert 0 < len(read) < 10
 
 
 async def test_markers_that_could_not_be_written_are_written_later(local_store: str) -> None:

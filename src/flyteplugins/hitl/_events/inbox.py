@@ -178,7 +178,7 @@ async def _read(service: Service, request_id: str, only: InboxFilter) -> Request
         request = request.brief() if only.is_brief else request
         if only.matches is not None and not only.matches(request):
             return None
-        response = await service.response(request)
+        response = await service.brief_response(request)
     except RequestNotFound:
         return None
     except DamagedRecord as error:
@@ -196,7 +196,7 @@ async def _read(service: Service, request_id: str, only: InboxFilter) -> Request
 async def closed_requests(
     service: Service, limit: int, only: InboxFilter
 ) -> AsyncGenerator[tuple[Request, Response], None]:
-    """Reads closed questions and their outcomes, the latest first. Only a few at a time, because some are long."""
+    """Reads closed questions and their outcomes, the latest first. Both are shortened for a list."""
     request_ids: list[str] = []
     seen = 0
     scope = ALL_RUNS if only.own else only.scope
@@ -212,8 +212,8 @@ async def closed_requests(
     async def read(request_id: str) -> tuple[Request, Response] | None:
         with suppress(RequestNotFound, DamagedRecord):
             request = await service.request(request_id)
-            response = await service.response(request)
-            return None if response is None else (request, response)
+            response = await service.brief_response(request)
+            return None if response is None else (request.brief(), response)
         return None
 
     for first in range(0, len(request_ids), _ANSWERS_AT_ONCE):

@@ -26,8 +26,19 @@ from .._forms.validation import (
     long_path_bytes,
     validation_budget,
 )
-from .._storage.records import Batch, Chunk, Item, Items, Request, Response, Review, Snapshot, canonical_json
-from .._storage.store import Store, new_nonce
+from .._storage.records import (
+    LARGE_BYTES,
+    Batch,
+    Chunk,
+    Item,
+    Items,
+    Request,
+    Response,
+    Review,
+    Snapshot,
+    canonical_json,
+)
+from .._storage.store import Store, new_nonce, reserve_memory
 from ..errors import DamagedRecord, DeadlinePassed, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved
 from .answers import Check, Submission, nonce_for, parse_value
 from .links import Credentials
@@ -315,6 +326,7 @@ class ReviewState:
         number: The number of entries.
         nonces: The nonces of the last entries.
         snapshot: The number of entries in the last known snapshot.
+        snapshot_bytes: The size of the decisions in it.
         recent_bytes: The size of the decisions in the entries after it.
     """
 
@@ -322,7 +334,20 @@ class ReviewState:
     decided: Mapping[int, JsonValue] = field(default_factory=dict)
     nonces: tuple[str, ...] = ()
     snapshot: int = 0
+    snapshot_bytes: int = 0
     recent_bytes: int = 0
+
+    @classmethod
+    def from_snapshot(cls, snapshot: Snapshot) -> ReviewState:
+        number, decided = snapshot.number, snapshot.decided
+        return cls(
+            number=number, decided=decided, nonces=snapshot.nonces, snapshot=number, snapshot_bytes=_size(decided)
+        )
+
+    @property
+    def size(self) -> int:
+        """The size of the decisions as JSON, in bytes. It includes those that were recently replaced."""
+        return self.snapshot_bytes + self.recent_bytes
 
     def decided_after(self, *batches: Batch) -> dict[int, JsonValue]:
         decided = dict(self.decided)
@@ -336,8 +361,13 @@ class ReviewState:
         """Adds stored batches. Use `decided_after` for unchecked ones, which may be too large to serialize."""
         decided = self.decided_after(*batches)
         nonces = (*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:]
-        size = self.recent_bytes + sum(len(to_json(batch.decided)) for batch in batches)
+        size = self.recent_bytes + sum(_size(batch.decided) for batch in batches)
         return replace(self, number=self.number + len(batches), decided=decided, nonces=nonces, recent_bytes=size)
+
+
+def _size(decided: Mapping[int, JsonValue]) -> int:
+    # One at a time, because `to_json` blocks all threads.
+    return sum(len(to_json(item)) for item in decided.items())
 
 
 class Progress:
@@ -350,9 +380,10 @@ class Progress:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._cache: OrderedDict[str, ReviewState] = OrderedDict()
-        self._sizes: dict[str, int] = {}
 
     async def review_state(self, request_id: str) -> ReviewState:
+        if self._cache.get(request_id, ReviewState()).size > LARGE_BYTES:
+            await reserve_memory()
         state = self._cache.get(request_id) or await self._last_snapshot(request_id)
         at_once, has_skipped = 1, False
         while True:
@@ -362,7 +393,10 @@ class Progress:
             )
             # Entries after a gap were written during this round, so the next round reads them.
             batches = [batch for batch in read[: read.index(None) if None in read else None] if batch is not None]
-            state = state.after(*batches)
+            if batches:
+                state = await in_thread(state.after, *batches)
+            if state.size > LARGE_BYTES:
+                await reserve_memory()
             if None in read:
                 self._cache_state(request_id, state)
                 return state
@@ -370,10 +404,6 @@ class Progress:
                 state = max(await self._last_snapshot(request_id), state, key=attrgetter("number"))
                 has_skipped = True
             at_once = _CALLS_AT_ONCE
-
-    async def size(self, request_id: str) -> int:
-        """The size of the decisions as JSON, in bytes."""
-        return len(to_json((await self.review_state(request_id)).decided))
 
     async def close(self, request_id: str, now: datetime) -> ReviewState:
         """Ends the log at the deadline. Otherwise, an app whose clock is a bit behind could confirm more decisions."""
@@ -389,34 +419,27 @@ class Progress:
                 await self._store.backend.check_room(f"progress/{request_id}")
             # If another writer was faster, this returns its batch, and ours takes the next number.
             added, _ = await self._store.create(_batch_path(request_id, state.number), batch)
-            state = state.after(added)
+            state = await in_thread(state.after, added)
         if state.number - state.snapshot >= SNAPSHOT_EVERY or state.recent_bytes > _SNAPSHOT_BYTES:
             snapshot = Snapshot.model_construct(
                 nonce=new_nonce(), number=state.number, decided=dict(state.decided), nonces=state.nonces
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
-            state = replace(state, snapshot=state.number, recent_bytes=0)
+            state = await in_thread(ReviewState.from_snapshot, snapshot)
         self._cache_state(request_id, state)
         return state
 
     async def _last_snapshot(self, request_id: str) -> ReviewState:
         paths = [path async for path in self._store.paths(f"progress/{request_id}/snapshots")]
         snapshot = await self._store.read(paths[-1], Snapshot) if paths else None
-        if snapshot is None:
-            return ReviewState()
-        return ReviewState(
-            number=snapshot.number, decided=snapshot.decided, nonces=snapshot.nonces, snapshot=snapshot.number
-        )
+        return ReviewState() if snapshot is None else await in_thread(ReviewState.from_snapshot, snapshot)
 
     def _cache_state(self, request_id: str, state: ReviewState) -> None:
-        cached = self._cache.pop(request_id, None)
         # Concurrent calls may finish in any order.
-        self._cache[request_id] = state if cached is None or cached.number <= state.number else cached
-        if cached is None or cached.number < state.number:
-            self._sizes[request_id] = len(to_json(state.decided))
-        while len(self._cache) > _CACHED_LOGS or sum(self._sizes.values()) > self._sizes[request_id] + _CACHED_BYTES:
-            oldest, _ = self._cache.popitem(last=False)
-            del self._sizes[oldest]
+        self._cache[request_id] = state = max(state, self._cache.pop(request_id, state), key=attrgetter("number"))
+        cached = self._cache.values()
+        while len(cached) > _CACHED_LOGS or sum(each.size for each in cached) > state.size + _CACHED_BYTES:
+            self._cache.popitem(last=False)
 
 
 def _batch_path(request_id: str, number: int) -> str:

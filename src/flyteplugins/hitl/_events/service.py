@@ -20,6 +20,7 @@ from .._core.types import Channel, Status
 from .._forms.form import Form
 from .._storage.records import REQUEST_ID, Origin, Question, Request, Response, identity_of, origin_part, status_of
 from .._storage.store import Clock, Store, StoreClock, new_nonce
+from .._text import truncate
 from ..errors import DamagedRecord, InvalidAnswer, RequestNotFound, StoreUnavailable
 from .answers import Check, PendingAnswers, Submission, closed_error, deadline_error, is_resend
 from .history import OriginRequests, Place, RequestHistory, list_requests, place_of, request_path, was_abandoned
@@ -244,6 +245,15 @@ class Service:
         if response is not None:
             self._notify_listeners(response)
         return response
+
+    async def brief_response(self, request: Request) -> Response | None:
+        """Like `response`, but replaces the value, which may have megabytes, with a short text."""
+
+        def shorten(response: Response) -> Response:
+            text = Form(request.question.answer_schema).summary(response.value) if response.has_value(request) else ""
+            return response.model_copy(update={"value": truncate(text), "rows": None})
+
+        return await self.store.read(request.response_path, Response, shorten)
 
     async def value(self, request: Request, response: Response) -> JsonValue:
         """The value of an outcome for the workflow, with its secrets decrypted and its files located."""

@@ -653,9 +653,14 @@ class ReviewType(ListType):
         progress = f"{len(decided):,} of {self.node['minItems']:,}"
         if self.item.is_compound:
             return FormattedValue(text=f"{progress} decided")
-        counts = Counter(self.item.format(each).text for each in decided)
-        if len(counts) > _MAX_COUNTED:
-            return FormattedValue(text=f"{progress} decided, {len(counts):,} different decisions")
+        counts: Counter[str] = Counter()
+        texts: dict[str, str] = {}  # Formatting each decision may take seconds in total.
+        for each in decided:
+            if (key := sorted_json(each)) not in texts:
+                texts[key] = self.item.format(each).text
+            if len(texts) > _MAX_COUNTED:
+                return FormattedValue(text=f"{progress} decided")
+            counts[texts[key]] += 1
         parts = (FormattedValue(label=text, text=f"{count:,}") for text, count in counts.most_common())
         return FormattedValue(parts=(FormattedValue(label="Decided", text=progress), *parts))
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, timezone
-from typing import Annotated, Any, Literal, TypeVar
+from typing import Annotated, Any, ClassVar, Literal, TypeVar
 
 from pydantic import (
     AfterValidator,
@@ -20,7 +20,7 @@ from pydantic import (
     JsonValue,
     ValidationError,
 )
-from pydantic_core import from_json, to_json
+from pydantic_core import to_json
 
 from .._core.types import Channel, Status
 from ..errors import DamagedRecord, FieldError
@@ -34,7 +34,9 @@ origins share them, nothing breaks."""
 
 RUN_ID_CHARACTERS = 20
 
-_LARGE_BYTES = 256 * 1024
+LARGE_BYTES = 256 * 1024
+"""Larger records take more than a few milliseconds to parse, and up to 100 MB afterward."""
+
 _MAX_INDENTED_BYTES = 16 * 1024
 
 
@@ -85,6 +87,8 @@ class Record(Frozen):
     format: Literal[1] = 1
     nonce: NonEmpty
 
+    holds_answers: ClassVar[bool] = False  # Then the people who answer decide how large it is.
+
     def to_bytes(self) -> bytes:
         """The record as UTF-8 JSON, indented for people if it's short. Indenting can make it 100 times as long."""
         content = to_json(self)
@@ -96,9 +100,10 @@ class Record(Frozen):
 
     @classmethod
     def from_bytes(cls: type[RecordT], content: bytes, path: str) -> RecordT:
-        if len(content) > _LARGE_BYTES:
-            with suppress(ValueError):
-                return cls.model_validate(from_json(content))  # This takes half the time and memory.
+        if len(content) > LARGE_BYTES:
+            # This takes half the memory, and each call of the hook lets other threads run.
+            with suppress(ValueError, RecursionError):
+                return cls.model_validate(json.loads(content, object_hook=lambda members: members))
         try:
             return cls.model_validate_json(content)
         except ValidationError as error:
@@ -296,6 +301,8 @@ class Request(RequestRecord):
 class Response(RequestRecord):
     """The outcome of a request. There is at most one."""
 
+    holds_answers = True
+
     status: Literal["completed", "timed_out", "cancelled", "replaced"]
     value: Answer = None
     responder: str | None = None
@@ -362,6 +369,8 @@ class Heartbeat(RequestRecord):
 class Batch(Record):
     """An entry in the log of a review: decisions made together. They override those of earlier entries."""
 
+    holds_answers = True
+
     decided: dict[int, Answer] = Field(default_factory=dict)
     withdrawn: tuple[int, ...] = ()
     responder: str | None = None
@@ -370,6 +379,8 @@ class Batch(Record):
 
 class Snapshot(Record):
     """The combined decisions of a log's first entries, so that readers can skip them."""
+
+    holds_answers = True
 
     number: int = Field(ge=1)
     decided: dict[int, Answer]

@@ -8,14 +8,15 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Generic, Protocol
 
-from .._core.concurrency import jitter, with_timeout
+from .._core.concurrency import Slots, in_thread, jitter, with_timeout
 from ..errors import DamagedRecord, StoreRefused, StoreUnavailable
 from .objects import RETRY_PAUSES, Backend, ObjectExists
-from .records import Record, RecordT, StoreCheck
+from .records import LARGE_BYTES, Record, RecordT, StoreCheck
 
 if TYPE_CHECKING:
     from obstore import ObjectMeta
@@ -41,6 +42,15 @@ _MAX_MEASUREMENTS = 3
 """The maximum number of tries. Slow measurements are repeated, because they are less accurate."""
 
 CLOCK_PATH = "checks/clock"
+
+memory_limiter: ContextVar[Callable[[], Awaitable[None]] | None] = ContextVar("memory_limiter", default=None)
+"""The app sets this for each request, to limit how many of them have a large answer in memory."""
+
+
+async def reserve_memory() -> None:
+    """Waits until the caller may have a large answer in memory. Outside the app, it returns right away."""
+    if (reserve := memory_limiter.get()) is not None:
+        await reserve()
 
 
 class Clock(Protocol):
@@ -70,6 +80,7 @@ class Store:
     def __init__(self, backend: Backend) -> None:
         self.url = backend.url
         self.backend = backend
+        self._parsing = Slots(1)
         self._is_checked = False
         self._written_at = -math.inf
 
@@ -98,7 +109,7 @@ class Store:
         return await self.backend.with_timeout(self._create(path, record), "write", path)
 
     async def _create(self, path: str, record: RecordT) -> tuple[RecordT, bool]:
-        content = record.to_bytes()
+        content = await in_thread(record.to_bytes) if record.holds_answers else record.to_bytes()
         unclear: Exception | None = None
         for pause in RETRY_PAUSES:
             try:
@@ -119,13 +130,32 @@ class Store:
             raise unclear
         raise self.backend.unavailable("write", path, unclear)
 
-    async def read(self, path: str, kind: type[RecordT]) -> RecordT | None:
-        """Reads a record, or returns `None` if there is none."""
+    async def read(
+        self, path: str, kind: type[RecordT], shorten: Callable[[RecordT], RecordT] | None = None
+    ) -> RecordT | None:
+        """Reads a record, or returns `None` if there is none.
+
+        Args:
+            shorten: Removes the record's long values. Then the caller doesn't wait for `reserve_memory`.
+        """
         content = await self.backend.get(path)
+        if len(content or b"") > LARGE_BYTES and kind.holds_answers and shorten is None and memory_limiter.get():
+            del content  # It must not wait in memory.
+            await reserve_memory()
+            content = await self.backend.get(path)
         if content is None:
             return None
         shown = self.backend.display_path(path)
-        record = kind.from_bytes(content, shown)
+
+        def parse() -> RecordT:
+            record = kind.from_bytes(content, shown)
+            return record if shorten is None else shorten(record)
+
+        if len(content) <= LARGE_BYTES:
+            record = parse() if shorten is None else await in_thread(parse)
+        else:
+            async with self._parsing.acquire():
+                record = await in_thread(parse)
         if not record.belongs_at(path):
             raise DamagedRecord(
                 f"{shown} contains the record of another request. It was copied, or another program wrote it. Move it "

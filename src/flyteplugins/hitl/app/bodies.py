@@ -27,6 +27,7 @@ from .._forms.files import format_size
 from .._forms.form import MAX_FORM_FIELDS, Form
 from .._forms.validation import MAX_CHANGE_PARTS, ROOT, read_json
 from .._storage.records import Request
+from .._storage.store import reserve_memory
 from ..errors import (
     AccessDenied,
     BodyTooLarge,
@@ -313,7 +314,7 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
             content.seek(0)
         await take_turn(http_request, limits.answers)
         if is_large:
-            await take_turn(http_request, limits.large_bodies)
+            await reserve_memory()
         return await parse(content)
 
 

@@ -16,14 +16,11 @@ from starlette.requests import HTTPConnection
 from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 
-from .._core.concurrency import in_thread
 from .._core.types import SEALED
 from .._core.version import __version__
 from .._events.inbox import InboxFilter, closed_requests, open_ids, open_requests, requests_in_message
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, is_derived_key
-from .._forms.form import Form
 from .._storage.records import Request, Response
-from .._text import truncate
 from ..errors import AccessDenied, DamagedRecord, RequestNotFound
 from .bodies import Access
 from .rendering import base_of, markup, render
@@ -59,13 +56,13 @@ class Inbox:
         key: The key in its links, or `all` for people who are signed in.
         only: Selects its questions.
         later: The last question that the reader wants to answer later. The earlier ones are skipped, too.
-        answered: The question that the reader has just answered, its outcome, and the answer as a short text.
+        answered: The question that the reader has just answered, and its `Service.brief_response`.
     """
 
     key: str
     only: InboxFilter
     later: Request | None = None
-    answered: tuple[Request, Response, str] | None = None
+    answered: tuple[Request, Response] | None = None
 
     @property
     def query(self) -> str:
@@ -149,15 +146,9 @@ async def current_inbox(connection: HTTPConnection) -> Inbox | None:
     async with turn(connection, state.limits.listings):
         later = await _request(connection, only, given.get("later"))
         answered = await _request(connection, only, given.get("answered"))
-        response = None if answered is None else await state.service.response(answered)
-        summary = None if answered is None or response is None else await in_thread(_summarize, answered, response)
+        response = None if answered is None else await state.service.brief_response(answered)
+    summary = None if answered is None or response is None else (answered.brief(), response)
     return Inbox(key=key, only=only, later=later and later.brief(), answered=summary)
-
-
-def _summarize(request: Request, response: Response) -> tuple[Request, Response, str]:
-    """Replaces the values of a closed question, which may have megabytes, with the answer as a short text."""
-    answer = Form(request.question.answer_schema).summary(response.value) if response.has_value(request) else ""
-    return request.brief(), response.model_copy(update={"value": None, "rows": None}), truncate(answer)
 
 
 async def _filter_for_scope(connection: HTTPConnection, scope: str) -> InboxFilter:
@@ -201,15 +192,15 @@ async def home(
     more, version = 0, await _version(http_request, current.only)
     # Reading many answers takes time and memory, so inboxes take turns.
     await take_turn(http_request, state.limits.pages)
-    rows: list[tuple[Request, Response | None, str]] = []
+    rows: list[tuple[Request, Response | None]] = []
     if closed:
         async for request, response in closed_requests(state.service, _MAX_CLOSED, current.only):
-            rows.append(await in_thread(_summarize, request, response))
+            rows.append((request, response))
     else:
         last = await _request(http_request, current.only, after)
         only = replace(current.only, after=last, matches=search.matches if any(search) else None)
         found = await open_requests(state.service, _PER_PAGE, only)
-        rows, more = [(each, None, "") for each in found.requests], found.more
+        rows, more = [(each, None) for each in found.requests], found.more
         if state.ended_runs is not None:
             state.ended_runs.check_soon(*found.requests)
     reply = await render(

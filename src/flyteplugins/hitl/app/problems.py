@@ -18,10 +18,11 @@ from typing import Any
 from fastapi.exceptions import RequestValidationError
 from pydantic import BaseModel, Field
 from pydantic.json_schema import JsonSchemaMode, models_json_schema
+from pydantic_core import to_json
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect
 from starlette.requests import Request as HttpRequest
-from starlette.responses import HTMLResponse, JSONResponse
+from starlette.responses import HTMLResponse
 from starlette.responses import Response as HttpResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -155,7 +156,7 @@ async def answer_error(http_request: HttpRequest, error: Exception) -> HttpRespo
     if known.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         _log(http_request.scope, error)
     if wants_json(http_request):
-        response: HttpResponse = JSONResponse(_problem(known), known.status, media_type=_MEDIA_TYPE)
+        response = HttpResponse(to_json(_problem(known)), known.status, media_type=_MEDIA_TYPE)
     else:
         response = await _page(http_request, known)
     response.headers.update(headers)

@@ -30,7 +30,7 @@ from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_a
 from .inbox import inbox_query
 from .problems import body_schema, wants_json
 from .rendering import markup, rounded
-from .state import RequestByToken, responder_of, state_of, take_turn
+from .state import RequestByToken, responder_of, state_of
 from .views import access_to, confirmation, problem_views, render_question
 
 router = APIRouter(prefix="/review")
@@ -39,7 +39,6 @@ router = APIRouter(prefix="/review")
 
 _PAGE_SIZE = 100  # Items per page of the list.
 _MAX_TITLE = 90
-_LARGE_REVIEW_BYTES = 200_000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -215,13 +214,9 @@ async def decide(http_request: HttpRequest) -> HttpResponse:
 async def submit(http_request: HttpRequest) -> HttpResponse:
     """Submits the saved decisions as the answer, and redirects to the page that confirms it."""
     body, request = await _read(http_request)
-    # The form is short, but the saved decisions may be as long as the largest body.
-    state = state_of(http_request)
-    if await state.service.progress.size(request.request_id) > _LARGE_REVIEW_BYTES:
-        await take_turn(http_request, state.limits.large_bodies)
     try:
         result = await submit_review(
-            state.service,
+            state_of(http_request).service,
             request,
             body.credentials,
             seen=-1 if body.seen is None else body.seen,

@@ -9,8 +9,8 @@ import shutil
 import tempfile
 import time
 from collections import Counter
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Annotated
 
@@ -24,6 +24,7 @@ from .._events.links import Credentials, derive_key, is_derived_key, proof_key
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
 from .._storage.records import REQUEST_ID, Request
+from .._storage.store import memory_limiter
 from ..errors import AccessDenied, HitlError, TooManyRequests
 
 _MAX_NAME_CHARACTERS = 200
@@ -68,15 +69,64 @@ class Limits:
         self.max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
         self.disk: dict[int, tuple[str, int]] = {}  # The owner and size of temporary files, by request.
         self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
-        self.reads = Slots(4)  # Each has a stored answer in memory.
+        self.queues = Slots(2 * _MAX_CONNECTIONS)  # Enough for everyone. Owners pause here, without blocking others.
+        self.reads = Slots(4)
         self.answers = Slots(4)
-        self.large_bodies = Slots(2)  # Each takes seconds, and up to 150 MB. Never for `ANYONE`.
+        self.large_answer_queue = Slots(16)  # They wait here, out of the way of small requests.
+        self.large_answers = Slots(2)  # Sent or stored. Each takes seconds, and up to 150 MB. Never for `ANYONE`.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
-        self.listings = Slots(2)  # Each may have a stored answer in memory, too.
+        self.listings = Slots(2)
         self.downloads = Slots(16)  # Each reads one chunk.
         self.parsed_file_forms = Slots(2)  # Each is split into as many temporary files as it contains.
         self.readiness: Once[str] = Once()  # Anyone can ask for this check, so simultaneous callers share one.
         self._debts: dict[str, float] = {}  # When each owner will have paid off the time of its turns.
+
+    @asynccontextmanager
+    async def metered(self, owner: str, slots: Slots) -> AsyncIterator[None]:
+        """Runs a block in a slot, and limits the owner's share of time and memory."""
+        async with self.queues.acquire((owner, slots)):
+            while self.must_pause(owner):  # noqa: ASYNC110
+                await asyncio.sleep(0.1)
+            async with AsyncExitStack() as slot:
+                await slot.enter_async_context(slots.acquire(owner))
+                began, used = time.monotonic(), time.process_time()
+                try:
+                    with self._limit_memory(owner, slot):
+                        yield
+                finally:
+                    seconds = time.monotonic() - began  # Not the CPU time, because the app may only get part of a core.
+                    if min(seconds, time.process_time() - used) > _FREE_TURN_SECONDS:
+                        self.charge(owner, seconds)
+
+    @contextmanager
+    def _limit_memory(self, owner: str, slot: AsyncExitStack) -> Iterator[None]:
+        """Makes `reserve_memory` trade `slot` for a slot for large answers, and keeps that one until the block ends.
+
+        A separate task holds the slot, because several tasks of a request may ask for it, and some outlive the request.
+        """
+        holder: asyncio.Task[None] | None = None
+        may_continue = asyncio.Event()
+
+        async def hold() -> None:
+            async with self.large_answer_queue.acquire():
+                await slot.aclose()
+                async with self.large_answers.acquire(owner):
+                    may_continue.set()
+                    await asyncio.Future()
+
+        async def reserve() -> None:
+            nonlocal holder
+            if holder is None and not may_continue.is_set():
+                holder = asyncio.create_task(hold())
+            await may_continue.wait()
+
+        memory_limiter.set(reserve)
+        try:
+            yield
+        finally:
+            may_continue.set()
+            if holder is not None:
+                holder.cancel()
 
     def charge(self, owner: str, seconds: float) -> None:
         """Records time that an owner has just used."""
@@ -201,20 +251,12 @@ def release_disk(connection: HTTPConnection) -> None:
 async def turn(connection: HTTPConnection, slots: Slots, queue: int = 0) -> AsyncIterator[None]:
     """Runs a block when it's the turn of the request's owner. Blocks with different `queue` numbers may run at once."""
     owner, limits = connection.state.owner, state_of(connection).limits
-    is_metered = slots in (limits.reads, limits.answers)  # Most other turns are part of these.
-    async with slots.acquire((owner, queue)):
-        while is_metered and limits.must_pause(owner):  # noqa: ASYNC110
-            await asyncio.sleep(0.1)
+    is_outermost = slots in (limits.reads, limits.answers)  # Most other turns are part of these.
+    async with limits.metered(owner, slots) if is_outermost else slots.acquire((owner, queue)):
         # An answer still counts if its sender closes the tab.
         if connection.scope["method"] == "GET" and hasattr(connection.state, "has_hung_up"):
             raise ClientDisconnect
-        began, used = time.monotonic(), time.process_time()
-        try:
-            yield
-        finally:
-            seconds = time.monotonic() - began  # Not the CPU time, because the app may only get part of a core.
-            if is_metered and min(seconds, time.process_time() - used) > _FREE_TURN_SECONDS:
-                limits.charge(owner, seconds)
+        yield
 
 
 async def take_turn(connection: HTTPConnection, slots: Slots) -> None:
