@@ -83,6 +83,23 @@ class TestStoring:
         await in_thread(may_finish.set)
         await storing
 
+    async def test_downloads_leave_threads_for_other_attachments(
+        self, blobs: Blobs, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        may_finish = threading.Event()
+
+        def download(*_: object) -> io.BytesIO:
+            assert may_finish.wait(30)
+            return io.BytesIO(b"Hello")
+
+        monkeypatch.setattr(File, "open_sync", download)
+        remote: File[Any] = File(path="s3://bucket/call.txt")
+        storing = asyncio.gather(*(store_attachments(each, blobs) for each in [remote, show.File(remote)] * 8))
+        await asyncio.sleep(0)
+        await store_attachments("Text", blobs)
+        may_finish.set()
+        await storing
+
     async def test_names(self, tmp_path: Path, blobs: Blobs) -> None:
         for name in ("plot.png", "my plot.png"):
             (tmp_path / name).write_bytes(png())

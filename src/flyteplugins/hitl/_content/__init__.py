@@ -6,24 +6,27 @@ import re
 import tempfile
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from functools import cache
 from pathlib import Path
 from typing import Any
 
-from .._core.concurrency import in_thread
+from .._core.concurrency import Slots, in_thread
 from .._storage.blobs import Blobs, ChangedWhileRead
 from .._storage.objects import is_disk_full
 from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of
 from ..errors import InvalidParameter, StoreUnavailable
-from .attachments import CannotShow, Workspace
-from .converters import to_draft, to_show_object
+from .attachments import CannotShow, Workspace, is_a
+from .converters import CONVERTERS, to_draft, to_show_object
 
 MAX_SHOWN = 50
 MAX_TITLE_CHARACTERS = 200
 
 _NAME = re.compile(r"\w[\w.-]{0,99}")
+
+_downloads = Slots(6)
+"""Limits the temporary copies of remote files, and leaves some threads for other attachments."""
 
 
 async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...]:
@@ -39,7 +42,8 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
     for number, thing in enumerate(things):
         parameter = f"`show[{number}]`" if is_list else "`show`"
         try:
-            attachments.append(await _store_attachment(thing, number, blobs))
+            async with _downloads.acquire() if _needs_download(thing) else nullcontext():
+                attachments.append(await _store_attachment(thing, number, blobs))
         except CannotShow as error:
             raise InvalidParameter(f"{parameter}: {error}") from None
         except (OSError, ChangedWhileRead) as error:
@@ -52,6 +56,11 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
                 f"{parameter} couldn't be read completely: {reason}. Finish writing the file before you show it."
             ) from None
     return _with_names(attachments)
+
+
+def _needs_download(thing: Any) -> bool:
+    parts = vars(thing).values() if isinstance(thing, tuple(CONVERTERS)) else [thing]
+    return any(is_a(part, "flyte", "File") and "://" in part.path for part in parts)
 
 
 async def _store_attachment(thing: object, number: int, blobs: Blobs) -> Attachment:
