@@ -133,6 +133,38 @@ async def test_a_retry_never_gets_a_question_that_is_being_closed(
         assert (await event.cancel.aio("It was still open.")).comment == "It was still open."
 
 
+async def test_a_late_write_does_not_close_the_question_of_a_retry(
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.2, store_call=1)
+    proxy.fail(closing := matching("PUT", "/responses/"), Fault.delay(60))
+    with entered(task_context(tmp_path)):
+        await interrupt("waiting", proxy, idempotency_key="release")
+        while not any(closing(*each, {}) for each in proxy.requests):  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+        event = await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?", idempotency_key="release")
+        proxy.clear()
+        await until_stored("responses", b"run_ended")
+
+        assert (await event.cancel.aio("It was still open.")).comment == "It was still open."
+
+
+async def test_a_question_that_is_interrupted_between_two_tries_is_closed(
+    proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.01)
+    proxy.fail(matching("PUT", "/requests/"), Fault.drop_reply())
+    proxy.fail(matching("GET", "/requests/"), Fault.status(403))
+    asking = asyncio.create_task(hitl.approve.aio("Deploy?"))
+    while "Trying again" not in caplog.text:  # noqa: ASYNC110
+        await asyncio.sleep(0.01)
+
+    asking.cancel()
+
+    await until_stored("responses", b"run_ended")
+
+
 async def test_a_question_that_was_asked_again_does_not_replace_itself(proxy: FaultProxy, tmp_path: Path) -> None:
     with entered(task_context(tmp_path)):
         events = [await hitl.new_event.aio("deploy", bool, prompt=each, idempotency_key="release") for each in "ABAA"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
+import threading
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -128,18 +128,34 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(proxy: FaultProxy, s
     assert await event.status.aio() == "pending"
 
 
-async def test_a_blocked_loop_only_delays_a_call(proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_slow_tries_do_not_use_up_the_time_to_retry(proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch) -> None:
     event = await hitl.new_event.aio("deploy", data_type=bool)
-    shorten(monkeypatch, store_call=1, first_try=0)
-    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "1")
-
-    def train_model() -> None:
-        time.sleep(1.1)
-        shorten(monkeypatch, store_call=15)
-
-    asyncio.get_running_loop().call_soon(train_model)
+    shorten(monkeypatch, counted_per_try=0)
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "2")
+    proxy.fail(matching("GET", "/responses/"), Fault.status(403))
+    proxy.fail(matching("GET", "/responses/"), Fault.hang(2))
+    proxy.fail(matching("GET", "/responses/"), Fault.status(403))
 
     assert await event.status.aio() == "pending"
+
+
+# The author's event loop
+
+
+async def test_a_blocked_loop_holds_up_no_other_question(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", str(tmp_path / "store"))
+
+    async def ask(name: str) -> None:
+        await (await hitl.new_event.aio(name, bool, on_asked=id, timeout_seconds=0.01)).response.aio()
+
+    others = asyncio.gather(*map(ask, "abc"))
+    while not others.done():
+        await asyncio.sleep(0)
+        thread = threading.Thread(target=lambda: hitl.new_event("deploy", bool, idempotency_key="key"), daemon=True)
+        thread.start()
+        thread.join(20)  # Blocks the loop after each of its steps.
+        assert not thread.is_alive()
+    await others
 
 
 # Flyte

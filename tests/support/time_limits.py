@@ -6,7 +6,7 @@ import pytest
 
 _CONSTANTS = {
     "store_call": "_storage.objects.CALL_SECONDS",
-    "first_try": "_events.waiter._FIRST_TRY_SECONDS",
+    "counted_per_try": "_events.waiter._TRY_SECONDS",
     "fork_check": "_core.concurrency._OBSTORE_SECONDS",
     "pause_between_retries": "_events.waiter._LONGEST_PAUSE",
     "pause_between_app_checks": "_events.waiter._UPKEEP_SECONDS",

@@ -8,7 +8,7 @@ import os
 import random
 import re
 from collections import Counter, defaultdict
-from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Sequence
 from concurrent.futures import Future
 from contextvars import Context
 from datetime import datetime, timedelta, timezone
@@ -123,6 +123,9 @@ class SimulatedBackend(Backend):
 
 class SameLoop(BackgroundLoop):
     """Runs background tasks in the event loop of the simulation."""
+
+    async def run(self, work: Callable[[], Awaitable[T]]) -> T:
+        return await work()
 
     def submit(self, work: Callable[[], Coroutine[Any, Any, T]], context: Context | None = None) -> Future[T]:
         task = asyncio.get_running_loop().create_task(work())

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import threading
 import time
+from collections.abc import Awaitable, Callable
 
 import pytest
 
@@ -24,30 +24,22 @@ class Holder:
 
 
 class Grace:
-    """Collects timers, so that a test can run them immediately."""
+    """Collects background work, so that a test decides when it runs."""
 
     def __init__(self) -> None:
-        self.timers: list[threading.Timer] = []
+        self.waiting: list[Callable[[], Awaitable[None]]] = []
+        self.submit = self.waiting.append
 
     async def passes(self) -> None:
-        """Runs the timers, each in a thread without an event loop."""
-        timers, self.timers = self.timers, []
-        for timer in timers:
-            await asyncio.to_thread(timer.function, *timer.args)
+        while self.waiting:
+            await self.waiting.pop(0)()
 
 
 @pytest.fixture
 def grace(monkeypatch: pytest.MonkeyPatch) -> Grace:
-    """Replaces the timers."""
     held = Grace()
-
-    class HeldTimer(threading.Timer):
-        def start(self) -> None:
-            assert self.interval == runtime._GRACE_SECONDS
-            assert self.daemon
-            held.timers.append(self)
-
-    monkeypatch.setattr(threading, "Timer", HeldTimer)
+    monkeypatch.setattr(runtime, "background", held)
+    monkeypatch.setattr(runtime, "_GRACE_SECONDS", 0)
     return held
 
 
@@ -121,7 +113,7 @@ async def test_an_unavailable_store_does_not_prevent_the_exit(service: Service) 
 @pytest.mark.asyncio
 async def test_a_hung_store_does_not_prevent_the_exit(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
     class HangingService(Service):
-        async def cancel(self, request: Request, reason: str, **channel: object) -> Response:
+        async def end(self, request: Request) -> Response:
             await asyncio.sleep(60)
             raise AssertionError
 

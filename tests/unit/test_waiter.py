@@ -28,7 +28,7 @@ class Simulation:
         self.backend = SimulatedBackend(latency=latency)
         self.workflow = simulated_service(self.backend)
         self.app = simulated_service(self.backend)
-        self.waiter = Waiter(self.workflow, SameLoop())
+        self.waiter = Waiter(self.workflow, SameLoop(), reads_on=SameLoop())
         self.waits: dict[str, asyncio.Task[Response]] = {}
         self.ended: dict[str, float] = {}
         self._earlier = RequestHistory()
@@ -147,7 +147,7 @@ def test_two_processes_can_wait_for_the_same_question() -> None:
     async def work() -> None:
         simulation = Simulation()
         [request] = await simulation.waiting(1)
-        second = Waiter(simulated_service(simulation.backend), SameLoop())
+        second = Waiter(simulated_service(simulation.backend), SameLoop(), reads_on=SameLoop())
         also_waiting = asyncio.create_task(second.outcome(request, LONGEST_INTERVAL))
         await asyncio.sleep(1)
         given = await answer_request(simulation.app, request, "7")

@@ -37,13 +37,13 @@ from flyte.errors import RuntimeUserError
 from pydantic import SecretBytes, SecretStr
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 
-from ._core.concurrency import in_daemon_thread, in_thread
+from ._core.concurrency import BackgroundLoop, in_daemon_thread, in_thread
 from ._core.types import Channel, Status, Upload
 from ._events.answers import Check, Submission
 from ._events.links import Credentials, FormLink
 from ._events.service import Service
 from ._events.uploads import Uploads
-from ._events.waiter import CheckAnswer
+from ._events.waiter import CheckAnswer, Retries
 from ._forms.answer_spec import AnswerSpec, PydanticSpec
 from ._forms.form import Form
 from ._forms.frames import FrameSpec, FrameTable, is_frame_type, table_of
@@ -381,6 +381,9 @@ __tracebackhide__ = True
 
 logger = logging.getLogger("flyteplugins.hitl")
 
+_store_loop = BackgroundLoop()
+"""Separate from the real one, so that `answers` can stop its thread."""
+
 _POLL_SECONDS = 0.01
 """Time between checks of a question that is left open. It's in memory, so checking is cheap."""
 
@@ -471,6 +474,7 @@ class Block(AbstractContextManager[Asked]):
             )
         _open_block = self._location
         self._changes.callback(replace_runtime, replace_runtime(lambda: self._runtime))
+        self._changes.callback(_store_loop.stop)
         _turn_off_task_cache(self._changes)
         return self._runtime.asked
 
@@ -550,6 +554,7 @@ class AnsweringRuntime(Runtime):
     def __init__(self, given: Answers, hint: str) -> None:
         self.asked = Asked()
         super().__init__(Service(Store(MemoryBackend()), clock=self.asked.clock))
+        self.retries = Retries(_store_loop)
         self.given = given
         self._hint = hint
         self._failure: Exception | None = None

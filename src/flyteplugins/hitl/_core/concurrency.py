@@ -101,7 +101,7 @@ async def in_thread(work: Callable[..., T], *arguments: Any, is_slow: bool = Fal
     """Works like `asyncio.to_thread`, but runs the work in this thread if the interpreter can't start new ones.
 
     Args:
-        is_slow: Uses other threads, so that pages and answers don't wait while a workflow prepares many questions.
+        is_slow: Uses a separate pool, so that pages and answers don't wait while a workflow prepares many questions.
     """
     calls, submitting = [partial(contextvars.copy_context().run, work, *arguments)], threading.Lock()
 
@@ -159,13 +159,19 @@ def _for_future(work: Callable[..., object], error: BaseException) -> BaseExcept
     return wrapper
 
 
+def _ignore_error(task: asyncio.Future[Any]) -> None:
+    """Keeps asyncio from logging the error of a task whose caller was canceled."""
+    if not task.cancelled():
+        task.exception()
+
+
 async def with_timeout(seconds: float, call: Awaitable[T]) -> T:
     """Works like `asyncio.wait_for`, which may swallow a cancellation before Python 3.12."""
     if sys.version_info >= (3, 11):
         async with asyncio.timeout(seconds):
             return await call
     task = asyncio.ensure_future(call)
-    task.add_done_callback(lambda done: done.cancelled() or done.exception())  # A canceled caller ignores errors.
+    task.add_done_callback(_ignore_error)
     try:
         await asyncio.wait((task,), timeout=seconds)
     except asyncio.CancelledError:
@@ -283,6 +289,34 @@ class BackgroundLoop:
             loop, _ = self._running = self._running or self._start()
             return (context or Context()).run(asyncio.run_coroutine_threadsafe, work(), loop)
 
+    async def run(self, work: Callable[[], Awaitable[T]]) -> T:
+        """Awaits work on this loop, with the caller's context variables. A canceled caller waits for it to stop."""
+        loop = None
+        with self._lock, contextlib.suppress(RuntimeError):  # The interpreter may be shutting down.
+            loop, _ = self._running = self._running or self._start()
+        if loop is None or loop is asyncio.get_running_loop():
+            return await work()
+        started: list[asyncio.Task[T]] = []
+        finished: Future[None] = Future()
+        finished.set_running_or_notify_cancel()
+
+        async def call() -> T:
+            return await work()
+
+        def start() -> None:
+            started.append(task := asyncio.create_task(call()))
+            task.add_done_callback(_ignore_error)
+            task.add_done_callback(lambda _: finished.set_result(None))
+
+        loop.call_soon_threadsafe(start)
+        try:
+            await asyncio.wrap_future(finished)
+        except asyncio.CancelledError:
+            loop.call_soon_threadsafe(lambda: started.pop().cancel())
+            await asyncio.wrap_future(finished)
+            raise
+        return started.pop().result()
+
     def stop(self, seconds: float = 2.0) -> None:
         """Cancels everything and waits for it to finish, for a limited time. The loop can be used again afterwards."""
         with self._lock:
@@ -322,7 +356,15 @@ def _run(loop: asyncio.AbstractEventLoop) -> None:
 background = BackgroundLoop()
 """The background loop of this process."""
 
+store_loop = BackgroundLoop()
+"""Where the workflow uses the store. The author's code never runs on it.
+
+The author may block their own loop at any time. A call on it would time out, or keep a `Once` or a slot that the app
+and other questions are waiting for.
+"""
+
 if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=store_loop.after_fork)
     os.register_at_fork(after_in_child=background.after_fork)
 
 # Exit handlers run in reverse order, so those of modules that import this one still find the loop running.

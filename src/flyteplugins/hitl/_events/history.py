@@ -106,7 +106,7 @@ class OriginRequests:
     def _replaces(self, request: Request, other: Request) -> bool:
         # A key belongs to one question at a time, even within one attempt.
         is_replaceable = other.request_id not in self._own or request.idempotency_key is not None
-        # `Service.ask` passes the closed generations of a question on its way to the open one.
+        # `Service.ask` tries the closed generations of a question first. They must not replace the open one.
         is_same = (other.fingerprint, other.occurrence) == (request.fingerprint, request.occurrence)
         is_successor = is_same and other.generation > request.generation
         return is_replaceable and other.request_id != request.request_id and not is_successor

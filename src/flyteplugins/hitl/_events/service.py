@@ -110,7 +110,7 @@ class Service:
         timeout_seconds: float | None,
         fingerprint: str | None = None,
         earlier: RequestHistory | None = None,
-        on_cancel: Callable[[Request], None] = lambda request: None,
+        before_storing: Callable[[Request], None] = lambda request: None,
     ) -> tuple[Request, Response | None]:
         """Asks a question, or finds it if it was asked before. Returns its outcome too, if it has one.
 
@@ -120,7 +120,7 @@ class Service:
             idempotency_key: The caller's own key, which replaces both counts.
             timeout_seconds: The time to answer; `None` for no limit. It has no effect if the question was asked before.
             earlier: The requests that the attempt knows about; `None` if this is its first.
-            on_cancel: Called if this call is canceled when the request may already be stored.
+            before_storing: Called with each request that may stay open if this call fails or is canceled.
         """
         if idempotency_key is not None:
             turn = occurrence = 1
@@ -156,13 +156,10 @@ class Service:
                 process=process,
                 response_path=links.response_path(request_id),
             )
-            try:
-                request, response = await self._find_or_create(request, known)
-                if response is None:
-                    await self.markers.open(request)
-            except asyncio.CancelledError:
-                on_cancel(request)
-                raise
+            before_storing(request)
+            request, response = await self._find_or_create(request, known)
+            if response is None:
+                await self.markers.open(request)
             if not was_abandoned(response):
                 break
         return request, response

@@ -17,7 +17,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, TypeVar
 
-from .._core.concurrency import BackgroundLoop, Slots, background, jitter, wait_for_event
+from .._core.concurrency import BackgroundLoop, Slots, background, jitter, store_loop, wait_for_event
 from .._core.settings import Settings
 from .._storage.records import Request, Response, origin_part
 from ..errors import FieldError, HitlError, StoreUnavailable
@@ -102,6 +102,7 @@ class Waiter:
 
     Args:
         upkeep: Called regularly with the pending requests. If it raises a `HitlError`, so do all waits.
+        reads_on: The loop for calls to the store.
     """
 
     def __init__(
@@ -109,8 +110,10 @@ class Waiter:
         service: Service,
         runs_on: BackgroundLoop = background,
         upkeep: Callable[[Sequence[Request]], Awaitable[None]] | None = None,
+        reads_on: BackgroundLoop = store_loop,
     ) -> None:
         self._service = service
+        self._store_loop = reads_on
         self._upkeep = upkeep
         self._waits: set[Wait] = set()
         self._failing: set[object] = set()
@@ -229,7 +232,7 @@ class Waiter:
         try:
             while True:
                 try:
-                    result = await call()
+                    result = await self._store_loop.run(call)
                     break
                 except StoreUnavailable as error:
                     if not self._failing:
@@ -353,8 +356,8 @@ _FIRST_PAUSE = 0.25
 _LONGEST_PAUSE = 15.0
 _LONGEST_RETRY_PAUSE = 5.0
 
-_FIRST_TRY_SECONDS = 15.0
-"""The most that a first try counts toward the time limit. A large upload, or a blocked loop, isn't an outage."""
+_TRY_SECONDS = 20.0
+"""The most that one try counts toward the time limit. A large upload isn't an outage."""
 
 
 def backoff(failures: int, longest: float | None = None) -> float:
@@ -366,25 +369,30 @@ def backoff(failures: int, longest: float | None = None) -> float:
 class Retries:
     """Retries for everything that a process asks. Logs the start and the end of an outage, not every failure."""
 
-    def __init__(self) -> None:
+    def __init__(self, loop: BackgroundLoop = store_loop) -> None:
+        self.loop = loop
         self._down_since: float | None = None
 
     async def call(self, work: Callable[[], Awaitable[T]], goal: str) -> T:
         """Calls a function until it succeeds, fails permanently, or the time is up.
 
         Args:
-            work: What to do. It must be safe to repeat.
+            work: What to do. It must be safe to repeat, and runs on `self.loop`.
             goal: What it is for, such as `ask “deploy”`.
         """
+        return await self.loop.run(partial(self._repeat, work, goal))
+
+    async def _repeat(self, work: Callable[[], Awaitable[T]], goal: str) -> T:
         began = since = time.monotonic()
         failures, limit = 0, 0.0
         while True:
+            tried_at = time.monotonic()
             try:
                 result = await work()
             except HitlError as error:
                 now = time.monotonic()
-                if not failures:
-                    began = max(began, now - _FIRST_TRY_SECONDS)
+                uncounted = max(now - tried_at - _TRY_SECONDS, 0)
+                began, since = began + uncounted, since + uncounted
                 if error.retry_for_seconds != limit:
                     # An outage can look like a permission error for a moment, so each kind of error has its own timer.
                     limit, since = error.retry_for_seconds, now

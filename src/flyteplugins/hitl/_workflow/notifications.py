@@ -27,7 +27,7 @@ from urllib.parse import urlsplit
 import flyte
 
 from .._content.markdown import render_markdown
-from .._core.concurrency import Once, background, gather_limited, in_daemon_thread, with_timeout
+from .._core.concurrency import Once, background, gather_limited, in_daemon_thread, store_loop, with_timeout
 from .._core.settings import Settings
 from .._events.inbox import create_message_scope, delivery_path, read_delivery
 from .._events.links import FormLink
@@ -110,7 +110,7 @@ class Notifier:
             task.add_done_callback(lambda _: self._calls.pop(request.request_id, None))
 
     async def _call(self, on_asked: Callable[[Any], object], event: Event[Any], request: Request) -> None:
-        if await _sent_at(self._service, request, "function", "on_asked"):
+        if await store_loop.run(lambda: _sent_at(self._service, request, "function", "on_asked")):
             return
         result = SendResult(service="Python")
         try:
@@ -123,7 +123,7 @@ class Notifier:
             frames = traceback.extract_tb(error.__traceback__)
             places = ", ".join(f"{os.path.basename(frame.filename)}:{frame.lineno}" for frame in frames)
             logger.warning("`on_asked` failed for “%s”. %s Traceback: %s", event.name, result.error, places)
-        await _record(self._service, request, "function", "on_asked", result)
+        await store_loop.run(lambda: _record(self._service, request, "function", "on_asked", result))
 
 
 class _Recipient:

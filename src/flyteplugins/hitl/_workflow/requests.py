@@ -311,24 +311,32 @@ async def create_event(
             endpoint = await retry(find_endpoint)
         # A script may run for months and ask with one key after another, so it looks up each of them.
         earlier = attempt.earlier if origin.run != context.SCRIPT or context.is_in_task() else RequestHistory()
+        maybe_stored: list[Request] = []
+        create = partial(
+            runtime.service.ask,
+            question,
+            origin=origin,
+            task=context.task_name(),
+            turn=turn,
+            occurrence=occurrence,
+            idempotency_key=key,
+            timeout_seconds=timeout,
+            fingerprint=fingerprint,
+            earlier=earlier,
+            before_storing=maybe_stored.append,
+        )
 
-        async def create() -> tuple[Request, Response | None]:
-            return await runtime.service.ask(
-                question,
-                origin=origin,
-                task=context.task_name(),
-                turn=turn,
-                occurrence=occurrence,
-                idempotency_key=key,
-                timeout_seconds=timeout,
-                fingerprint=fingerprint,
-                earlier=earlier,
-                on_cancel=runtime.abandon,
-            )
+        async def create_in_turn() -> tuple[Request, Response | None]:
+            async with nullcontext() if key is None else _asking.acquire((origin, key)):
+                return await retry(create)
 
         links = await retry(runtime.service.links)
-        async with nullcontext() if key is None else _asking.acquire((origin, key)):
-            request, response = await retry(create)
+        try:
+            request, response = await runtime.retries.loop.run(create_in_turn)
+        except asyncio.CancelledError:
+            for each in maybe_stored:
+                runtime.abandon(each)
+            raise
         link = FormLink(
             request=request,
             endpoint=endpoint,

@@ -12,7 +12,7 @@ import sys
 import threading
 import weakref
 from abc import ABC, abstractmethod
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent import futures
 from functools import partial
@@ -61,19 +61,22 @@ class RequestTracker:
         self._open: dict[str, Request] = {}
         self._holders: defaultdict[str, list[weakref.finalize[..., object]]] = defaultdict(list)
         self._cancelled: set[str] = set()
-        self._timers: weakref.WeakValueDictionary[str, threading.Timer] = weakref.WeakValueDictionary()
+        self._releases: Counter[str] = Counter()
         self._asking: list[tuple[Origin, str]] = []
-        self._closing = Slots(sys.maxsize)  # A lock for each origin and name.
+        self._closing: list[tuple[Origin, str]] = []
+        self._slots = Slots(16)  # A task may abandon thousands of questions at once.
+        self._retries = Retries()
         service.outcome_listeners.append(self.on_closed)
 
     @contextlib.asynccontextmanager
     async def asking(self, origin: Origin, name: str) -> AsyncIterator[None]:
-        """Keeps abandoned requests with this name open during a block, which may be a retry that asks one again."""
+        """Keeps abandoned requests with this name open while a block runs, because it may ask one again."""
         with self._lock:
             self._asking.append((origin, name))
         try:
-            async with self._closing.acquire((origin, name)):
-                pass  # If one is being closed right now, the block must see the outcome.
+            # If one is being closed right now, the block must see the outcome.
+            while (origin, name) in self._closing.copy():  # noqa: ASYNC110  # Another thread changes it.
+                await asyncio.sleep(0.05)
             yield
         finally:
             with self._lock:
@@ -109,6 +112,7 @@ class RequestTracker:
             if self._open.pop(response.request_id, None):
                 leave_request(response.request_id)
             self._cancelled.discard(response.request_id)
+            del self._releases[response.request_id]
 
     def are_closed(self) -> bool:
         with self._lock:
@@ -120,9 +124,7 @@ class RequestTracker:
             requests = tuple(self._open.values())
         if requests:
             # If the store is unavailable, a request ends at its deadline, or the next attempt finds it.
-            closing = asyncio.gather(
-                *(self._close(request, is_exiting=True) for request in requests), return_exceptions=True
-            )
+            closing = asyncio.gather(*map(self._close, requests), return_exceptions=True)
             await asyncio.wait({closing}, timeout=_CLOSING_SECONDS)
 
     def _release(self, request_id: str) -> None:
@@ -130,28 +132,41 @@ class RequestTracker:
             self._holders[request_id] = [each for each in self._holders[request_id] if each.alive]
             if not self._holders[request_id]:
                 del self._holders[request_id]
-            is_abandoned = self._is_abandoned(request_id)
-        if is_abandoned:
-            if earlier := self._timers.get(request_id):
-                earlier.cancel()  # Each retry gets the full time.
-            timer = self._timers[request_id] = threading.Timer(_GRACE_SECONDS, self._close_if_abandoned, [request_id])
-            timer.daemon = True
-            timer.start()
+            if not self._is_abandoned(request_id):
+                return
+            self._releases[request_id] += 1
+            close = partial(self._close_later, self._open[request_id], self._releases[request_id])
+        with contextlib.suppress(RuntimeError):  # The process is exiting, and `close_all` follows.
+            background.submit(close)
 
     def _is_abandoned(self, request_id: str) -> bool:
         return request_id in self._open and request_id in self._cancelled and request_id not in self._holders
 
-    def _close_if_abandoned(self, request_id: str) -> None:
-        with self._lock:
-            request = self._open[request_id] if self._is_abandoned(request_id) else None
-        if request is not None:
-            with contextlib.suppress(HitlError):
-                try:
-                    run_sync(self._close(request, is_exiting=False))
-                except StoreUnavailable:
-                    self._release(request_id)  # Tries again later.
+    async def _close_later(self, request: Request, release: int) -> None:
+        """Closes an abandoned request, unless a retry asks it again in time."""
+        await asyncio.sleep(_GRACE_SECONDS)
+        request_id, asked = request.request_id, (request.origin, request.question.name)
+        async with self._slots.acquire():
+            with self._lock:
+                # If it was abandoned again since then, the next retry gets the full time.
+                if self._releases[request_id] != release or not self._is_abandoned(request_id):
+                    return
+                self._closing.append(asked)
+                is_postponed = asked in self._asking
+            try:
+                if not is_postponed:
+                    # A write that timed out may still arrive, so a retry of the task has to wait until one succeeds.
+                    goal = f"cancel “{clean_line(request.question.name)}”"
+                    await self._retries.call(partial(self._close, request), goal)
+            except HitlError as error:
+                is_postponed = isinstance(error, StoreUnavailable)
+            finally:
+                with self._lock:
+                    self._closing.remove(asked)
+        if is_postponed:
+            self._release(request_id)
 
-    async def _close(self, request: Request, *, is_exiting: bool) -> None:
+    async def _close(self, request: Request) -> None:
         if leave_request(request.request_id):
             return  # Another run with the same name is waiting for it.
         if request.request_id in self._cancelled:
@@ -160,16 +175,7 @@ class RequestTracker:
         check = None if request.process else await self._service.latest_check(request)
         if check is not None and check.is_open:
             return  # The app has promised to keep this answer. The next run will find and check it.
-        if is_exiting:
-            await self._service.end(request)
-            return
-        async with self._closing.acquire(asked := (request.origin, request.question.name)):
-            with self._lock:  # A retry may have asked it again by now.
-                is_unused = self._is_abandoned(request.request_id) and asked not in self._asking
-            if is_unused:
-                await self._service.end(request)
-            else:
-                self._release(request.request_id)
+        await self._service.end(request)
 
 
 class Runtime(ABC):
