@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import threading
+from collections.abc import Iterator
 from types import SimpleNamespace
 
 import pytest
+from pydantic import JsonValue
 from starlette.requests import HTTPConnection
 
 from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.service import Service
+from flyteplugins.hitl._events.uploads import store_table, validate_changes
+from flyteplugins.hitl._forms.frames import Column, FrameTable
+from flyteplugins.hitl._storage.blobs import Blobs
 from flyteplugins.hitl._storage.store import Store, reserve_memory
 from flyteplugins.hitl.app.state import AppState, Limits, turn
 
@@ -60,3 +66,23 @@ async def test_requests_with_large_answers_run_two_at_a_time_and_let_small_ones_
     await asyncio.sleep(0)
     async with limits.large_answers.acquire(), limits.large_answers.acquire():
         assert running == list("abcdefgh")
+
+
+@pytest.mark.anyio
+async def test_slow_changes_to_a_large_table_do_not_hold_up_others(local_store: str) -> None:
+    store, started, done = Store.at(local_store), threading.Event(), threading.Event()
+    table = FrameTable(columns=(Column(name="a", dtype="str", kind="str"),), cells=[["x" * 9000] * 200], row_count=200)
+    stored = await store_table(table, Blobs(store))
+
+    class SlowRows(list[JsonValue]):
+        def __iter__(self) -> Iterator[JsonValue]:
+            started.set()
+            assert done.wait(20)
+            yield 0
+
+    slow = asyncio.create_task(validate_changes(store, stored, {"removed": SlowRows()}))
+    assert await asyncio.to_thread(started.wait, 20)
+    changes = await validate_changes(store, stored, {"edited": [[0, 0, "new"], [1, 0, "x" * 9000]]})
+    done.set()
+    await slow
+    assert changes == {"edited": [[0, 0, "new"]], "added": [], "removed": []}

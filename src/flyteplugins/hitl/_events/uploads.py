@@ -9,6 +9,7 @@ import secrets
 import unicodedata
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
+from dataclasses import replace
 from itertools import islice
 from tempfile import SpooledTemporaryFile
 from typing import Any
@@ -19,7 +20,7 @@ from .._core.concurrency import Slots, gather_limited, in_thread
 from .._core.types import Change, Upload
 from .._forms.files import UPLOAD_ID, FileField, format_media_types, format_size
 from .._forms.form import Form
-from .._forms.frames import FrameTable, read_changes
+from .._forms.frames import FrameChanges, FrameTable, parse_changes, read_changes
 from .._forms.validation import MAX_PROBLEMS, ROOT, InvalidValue, count_parts
 from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
 from .._storage.records import Question, StoredFile, UploadRecord
@@ -355,18 +356,23 @@ def _list_changes(table: FrameTable, value: JsonValue) -> tuple[Change, ...]:
 
 async def validate_changes(store: Store, stored: StoredFile, value: JsonValue) -> JsonValue:
     """Checks an answer against the table that it changes."""
-
-    def check(table: FrameTable) -> JsonValue | InvalidAnswer:
-        try:
-            return read_changes(table, value).to_json()
-        except InvalidValue as error:
-            return invalid_answer(error.problems)  # If it were raised here, its traceback would keep the table.
-
+    # Parsing may take seconds. It runs without the cells, so that other large tables don't have to wait.
     async with _room_for(stored):
-        checked = await in_thread(check, await _read_table(store, stored))
-    if isinstance(checked, InvalidAnswer):
-        raise InvalidAnswer(*checked.errors)
-    return checked
+        outline = replace(await _read_table(store, stored), cells=(), labels=None)
+
+    def parse() -> FrameChanges | InvalidAnswer:
+        try:
+            return parse_changes(outline, value)
+        except InvalidValue as error:
+            return invalid_answer(error.problems)  # If it were raised here, its traceback would keep the parsed rows.
+
+    changes = await in_thread(parse)
+    if isinstance(changes, InvalidAnswer):
+        raise InvalidAnswer(*changes.errors)
+    if changes.edited:
+        async with _room_for(stored):
+            changes = await in_thread(changes.without_unchanged, await _read_table(store, stored))
+    return await in_thread(changes.to_json)
 
 
 async def _read_table(store: Store, stored: StoredFile) -> FrameTable:

@@ -386,6 +386,15 @@ class FrameChanges:
             "removed": list(self.removed),
         }
 
+    def without_unchanged(self, table: FrameTable) -> FrameChanges:
+        """Drops edits that change nothing."""
+        changed = (
+            (row, position, cell)
+            for row, position, cell in sorted(self.edited, key=lambda edit: edit[1])  # Cells are stored by column.
+            if not table.columns[position].is_same(table.cells[position][row], cell)
+        )
+        return replace(self, edited=tuple(sorted(changed)))
+
     def kept_rows(self, row_count: int) -> list[int]:
         """The rows of the initial table that remain, in order."""
         removed = set(self.removed)
@@ -402,6 +411,11 @@ class FrameChanges:
 
 def read_changes(table: FrameTable, value: object) -> FrameChanges:
     """Validates changes to the table. Drops edits that change nothing, and edits of removed rows."""
+    return parse_changes(table, value).without_unchanged(table)
+
+
+def parse_changes(table: FrameTable, value: object) -> FrameChanges:
+    """The slow part of `read_changes`, which doesn't need the table's cells."""
     lists = {"edited": [], "added": [], "removed": [], **value} if isinstance(value, dict) else {}
     if len(lists) != 3 or not all(isinstance(each, list) for each in lists.values()):
         raise InvalidValue("Send an object with the lists `edited`, `added` and `removed`, and nothing else.")
@@ -431,11 +445,7 @@ def read_changes(table: FrameTable, value: object) -> FrameChanges:
     with problems.at("added"):
         added = _read_added(table, lists["added"])
     problems.raise_any()
-    changed = (
-        (row, position, cell)
-        for (position, row), cell in sorted(edited.items())
-        if row not in removed and not table.columns[position].is_same(table.cells[position][row], cell)
-    )
+    changed = ((row, position, cell) for (position, row), cell in edited.items() if row not in removed)
     return FrameChanges(edited=tuple(sorted(changed)), added=added, removed=tuple(sorted(removed)))
 
 
