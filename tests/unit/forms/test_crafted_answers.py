@@ -212,7 +212,9 @@ def test_nested_unions_with_tags_protect_files_and_secrets() -> None:
 
     assert "file" in form.errors({"ok": True, "kind": "scan", "file": {"path": "/etc/passwd"}})
     assert "hunter2" not in str(form.form.mask_secrets(login))
-    assert form.parse_form({**dict(form.form.fill(login)), "value.true.login.password": "hunter2"}) == login
+    entries = dict(form.form.fill(login))
+    tag = "True" if "True" in entries.values() else "true"  # It depends on the version of pydantic.
+    assert form.parse_form({**entries, f"value.{tag}.login.password": "hunter2"}) == login
 
 
 def test_each_item_of_a_review_adds_time_for_formats(monkeypatch: pytest.MonkeyPatch) -> None:

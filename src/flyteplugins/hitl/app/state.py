@@ -183,8 +183,9 @@ def responder_of(connection: HTTPConnection) -> str:
     return names[0].strip()[:_MAX_NAME_CHARACTERS]
 
 
-def _number(text: object) -> int | None:
-    return int(text) if isinstance(text, str) and re.fullmatch(r"0|[1-9][0-9]{0,8}", text) else None
+def _number(value: object) -> int | None:
+    text = str(value)  # Older versions of FastAPI also validate the default.
+    return int(text) if re.fullmatch(r"0|[1-9][0-9]{0,8}", text) else None
 
 
 Number = Annotated[int | None, BeforeValidator(_number), WithJsonSchema({"type": "string"})]
