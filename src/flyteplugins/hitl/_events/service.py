@@ -200,7 +200,7 @@ class Service:
         return request
 
     async def _read_shared(self, request_id: str) -> Request | None:
-        """Reads a request. It may have megabytes, so simultaneous callers share one read and one copy in memory."""
+        """Reads a request. It may be very large, so simultaneous callers share one read and one copy in memory."""
 
         async def read() -> Request | None:
             try:
@@ -244,7 +244,7 @@ class Service:
         return response
 
     async def brief_response(self, request: Request) -> Response | None:
-        """Like `response`, but replaces the value, which may have megabytes, with a short text."""
+        """Like `response`, but replaces the value, which may be very large, with a short text."""
 
         def shorten(response: Response) -> Response:
             text = Form(request.question.answer_schema).summary(response.value) if response.has_value(request) else ""

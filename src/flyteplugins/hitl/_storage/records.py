@@ -87,7 +87,7 @@ class Record(Frozen):
     format: Literal[1] = 1
     nonce: NonEmpty
 
-    holds_answers: ClassVar[bool] = False  # Then the people who answer decide how large it is.
+    holds_answers: ClassVar[bool] = False  # If true, the people who answer control its size.
 
     def to_bytes(self) -> bytes:
         """The record as UTF-8 JSON, indented for people if it's short. Indenting can make it 100 times as long."""
@@ -290,7 +290,7 @@ class Request(RequestRecord):
         return super().belongs_at(path) and re.fullmatch(response_path, self.response_path) is not None
 
     def brief(self) -> Request:
-        """A copy for lists, without the values that may have megabytes. Never use it to answer or to time out."""
+        """A copy for lists, without the values that may be very large. Never use it to answer or to time out."""
         question = self.question.model_copy(update={"initial": None, "on_timeout": None})
         return self.model_copy(update={"question": question})
 

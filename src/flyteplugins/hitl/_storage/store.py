@@ -140,7 +140,7 @@ class Store:
         """
         content = await self.backend.get(path)
         if len(content or b"") > LARGE_BYTES and kind.holds_answers and shorten is None and memory_limiter.get():
-            del content  # It must not wait in memory.
+            del content  # Free it while waiting.
             await reserve_memory()
             content = await self.backend.get(path)
         if content is None:

@@ -297,7 +297,7 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
         ends = content.read(_END_BYTES)
         content.seek(max(_END_BYTES, size - _END_BYTES))
         await _admit_if_known(http_request, ends + content.read())
-        del ends  # It must not wait in memory.
+        del ends  # Free it while waiting.
         admit(http_request, ANYONE)
         content.seek(0)
         if http_request.state.owner == ANYONE:

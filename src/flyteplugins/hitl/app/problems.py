@@ -138,7 +138,7 @@ class ErrorsMiddleware:
                 response = await _reply(HttpRequest(scope, receive), error)
                 await response(scope, receive, send)
         finally:
-            # The server keeps the scope for as long as the connection is open, and a form may have megabytes.
+            # The server keeps the scope for as long as the connection is open, and a form may be very large.
             scope.get("state", {}).pop("attempt", None)
 
 
