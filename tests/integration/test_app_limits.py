@@ -677,6 +677,17 @@ def test_large_answers_of_many_questions_are_not_in_memory_at_once(site: Site) -
     assert memory_of(site) - before < 105 * MB
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the statistics of another process")
+def test_answer_does_not_load_the_long_keys_of_earlier_forms(site: Site) -> None:
+    link = site.ask(dict[str, list[str]], initial={"team": ["a"]}, validate=bool, max_characters=MB)
+    fields = {"request_id": link.request_id, "token": link.token, "value": "0", "value.0.value": ""}
+    for _ in range(4):
+        assert site.client.post("/submit", data={**fields, "value.0.key": "x" * 900_000}).status_code == 303
+    before = bytes_read_by(site)
+    assert site.send_json(link, {}).status_code == 202
+    assert bytes_read_by(site) - before < 3 * MB
+
+
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})

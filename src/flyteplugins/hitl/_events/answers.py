@@ -315,7 +315,7 @@ class PendingAnswers:
         if earlier:
             check = await self.check(earlier[0])
             return None if check is None else replace(check, response=answer)
-        without_value = answer.model_copy(update={"value": None})
+        without_value = answer.model_copy(update={"value": None, "rows": None})
         pending = PendingAnswer(nonce=answer.nonce, request_id=answer.request_id, response=without_value)
         for number in range(length, max(length, UNTHROTTLED_ANSWERS) + _MAX_TURNS):
             if number >= UNTHROTTLED_ANSWERS:
