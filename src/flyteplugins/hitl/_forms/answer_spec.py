@@ -185,9 +185,9 @@ class PydanticSpec(AnswerSpec[T]):
         except (OverflowError, RecursionError):
             raise InvalidValue("A value is too large, or nested too deeply.") from None
         except OSError as error:  # Pydantic looks up types such as `FilePath` on disk.
-            if error.errno != errno.ENAMETOOLONG:
+            if error.errno not in (errno.ENAMETOOLONG, errno.EACCES):
                 raise
-            raise InvalidValue("A path is too long.") from None
+            raise InvalidValue(f"The workflow can't use a path: {error.strerror}.") from None
         # Pydantic's time zone equals `timezone.utc`, but isn't the same object.
         return made.astimezone(timezone.utc) if isinstance(made, datetime) and made.tzinfo else made
 
