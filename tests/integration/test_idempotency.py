@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import replace
@@ -164,3 +165,37 @@ async def test_only_one_of_the_questions_asked_at_once_with_a_key_stays_open() -
     events = await asyncio.gather(*(hitl.new_event.aio("q", int, prompt=each, idempotency_key="k") for each in "ABC"))
 
     assert sorted([await event.status.aio() for event in events]) == ["pending", "replaced", "replaced"]
+
+
+@pytest.mark.asyncio
+async def test_a_question_that_is_slow_to_prepare_keeps_its_place(attempt: Attempt) -> None:
+    is_second_asked = threading.Event()
+
+    async def first() -> hitl.Event[Any]:
+        return await hitl.new_review.aio(["a"], "First", bool, initial=lambda _: is_second_asked.wait(60))
+
+    with attempt():
+        is_second_asked.set()
+        earlier = await first()  # The task is killed before it asks the second one.
+    with attempt():
+        is_second_asked.clear()
+        again = asyncio.create_task(first())
+        await asyncio.create_task(hitl.new_review.aio(["b"], "Second", bool))
+        is_second_asked.set()
+        assert (await again).request_id == earlier.request_id
+
+
+def test_a_review_that_is_asked_again_keeps_its_decisions(attempt: Attempt, app: LocalApp) -> None:
+    with attempt():
+        first = hitl.new_review(["a", "b"], "A", int)
+    access = {"request_id": first.request_id, "response_path": first.response_path}
+    httpx.post(
+        f"{app.endpoint}/review/progress", json={**access, "decisions": [{"items": [1], "value": 7}]}, timeout=60
+    )
+
+    for prompt, decided in (("B", {}), ("A", {"1": "7"})):
+        with attempt():
+            link = hitl.new_review(["a", "b"], prompt, int).form_url
+        progress = httpx.get(link.replace("/form/", "/review/").replace("?", "/progress?"), timeout=60)
+        assert progress.json()["decided"] == decided
+    assert first.status() == "replaced"

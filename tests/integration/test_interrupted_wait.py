@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import io
 import os
+import queue
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -171,3 +172,25 @@ async def test_a_question_that_was_asked_again_does_not_replace_itself(proxy: Fa
 
         assert events[2].request_id == events[3].request_id
         assert (await events[2].cancel.aio()).status == "cancelled"
+
+
+async def test_a_question_is_asked_again_if_it_is_being_replaced(proxy: FaultProxy, tmp_path: Path) -> None:
+    with entered(task_context(tmp_path)):
+        await hitl.new_event.aio("deploy", bool, prompt="A")
+    proxy.fail(matching("PUT", "/responses/"), Fault.delay(1))
+
+    with entered(task_context(tmp_path)):
+        replacing = asyncio.create_task(hitl.new_event.aio("deploy", bool, prompt="B"))
+        while not any(method == "PUT" and "/responses/" in path for method, path in proxy.requests):  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        events = [await hitl.new_event.aio("deploy", bool, prompt="A"), await replacing]
+
+        assert [(await each.cancel.aio()).status for each in events] == ["cancelled"] * 2
+
+
+async def test_on_asked_runs_while_the_caller_blocks_its_loop(proxy: FaultProxy) -> None:
+    asked: queue.Queue[object] = queue.Queue()
+    event = await hitl.new_event.aio("deploy", bool, on_asked=asked.put)
+
+    assert asked.get(timeout=20) is event
+    await event.cancel.aio()

@@ -470,8 +470,8 @@ async def review(
     given = locals()
     from ._workflow.requests import ask_for_review, validate_items
 
-    given["items"] = await validate_items(items)
-    return await wait_or_close(await ask_for_review(**given)) if given["items"] else []
+    given["items"] = validate_items(items)
+    return await wait_or_close(await ask_for_review(**given)) if len(given["items"]) else []
 
 
 @_with_signature_of(review)

@@ -75,6 +75,7 @@ class OriginRequests:
         self._lock = threading.Lock()
         self._earlier = {request.request_id: request for request in requests}
         self._own: set[str] = set()
+        self._replaced_by: dict[str, str] = {}
         self._places: defaultdict[Place, list[Request]] = defaultdict(list)
         for request in self._earlier.values():
             self._places[place_of(request)].append(request)
@@ -102,6 +103,17 @@ class OriginRequests:
                 self._places[place_of(request)].append(request)
             self._own.add(request.request_id)
             return earlier, replaced
+
+    def begin_replacing(self, other: Request, request: Request) -> bool:
+        """Records that `request` replaces `other`. Returns `False` if this attempt has asked `other` by now."""
+        with self._lock:
+            if is_replaced := self._replaces(request, other):
+                self._replaced_by[other.request_id] = request.request_id
+            return is_replaced
+
+    def replaced_by(self, request: Request) -> str | None:
+        """The ID of the request that this attempt has begun to replace `request` with."""
+        return self._replaced_by.get(request.request_id)
 
     def _replaces(self, request: Request, other: Request) -> bool:
         # A key belongs to one question at a time, even within one attempt.

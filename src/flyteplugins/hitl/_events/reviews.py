@@ -405,6 +405,12 @@ class Progress:
                 has_skipped = True
             at_once = _CALLS_AT_ONCE
 
+    async def copy(self, source_id: str, request_id: str, now: datetime) -> None:
+        """Starts the log of a review that is asked again with the earlier decisions. Safe to repeat."""
+        if decided := (await self.review_state(source_id)).decided:
+            batch = Batch(nonce=new_nonce(), decided=dict(decided), made_at=now)
+            await self._store.create(_batch_path(request_id, 0), batch)
+
     async def close(self, request_id: str, now: datetime) -> ReviewState:
         """Ends the log at the deadline. Otherwise, an app whose clock is a bit behind could confirm more decisions."""
         return await self.add(request_id, Batch(nonce=_CLOSING_NONCE, made_at=now))

@@ -129,6 +129,7 @@ class Service:
         origin_id = links.origin_id(origin.to_bytes())
         known = await (earlier or RequestHistory()).of(origin_id, lambda: self.requests_of(origin))
         process = process_lock() if self.locks_process and origin.is_unique_to_process() else None
+        abandoned: str | None = None
         for generation in itertools.count():
             identity = identity_of(
                 origin,
@@ -156,12 +157,15 @@ class Service:
                 process=process,
                 response_path=links.response_path(request_id),
             )
+            if abandoned is not None and question.review is not None and not known.was_asked(request_id):
+                await self.progress.copy(abandoned, request_id, now)
             before_storing(request)
             request, response = await self._find_or_create(request, known)
             if response is None:
                 await self.markers.open(request)
             if not was_abandoned(response):
                 break
+            abandoned = request_id
         return request, response
 
     async def _find_or_create(self, request: Request, known: OriginRequests) -> tuple[Request, Response | None]:
@@ -170,10 +174,12 @@ class Service:
         # next attempt closes those that are left.
         earlier, replaced = known.add(request)
         response = None if earlier is None else await self.response(earlier)
+        if earlier is not None and response is None and (replaced_by := known.replaced_by(earlier)):
+            response = await self.replace(earlier, replaced_by)  # Otherwise, it would close while the caller waits.
         if earlier is not None and was_abandoned(response):
             return earlier, response
         for other in replaced:
-            if await self.response(other) is None:
+            if await self.response(other) is None and known.begin_replacing(other, request):
                 await self.replace(other, request.request_id)
         if earlier is not None:
             return earlier, response

@@ -7,6 +7,7 @@ repeats a message, and no crash loses one.
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import hashlib
 import html
 import inspect
@@ -27,7 +28,7 @@ from urllib.parse import urlsplit
 import flyte
 
 from .._content.markdown import render_markdown
-from .._core.concurrency import Once, background, gather_limited, in_daemon_thread, store_loop, with_timeout
+from .._core.concurrency import Once, background, gather_limited, in_daemon_thread, with_timeout
 from .._core.settings import Settings
 from .._events.inbox import create_message_scope, delivery_path, read_delivery
 from .._events.links import FormLink
@@ -88,7 +89,7 @@ class Notifier:
         self._recipients: dict[tuple[Address, str], _Recipient] = {}
         # Both by request ID. A task that is retried in this process asks its questions again.
         self._deliveries: dict[str, dict[Address, Future[None]]] = {}
-        self._calls: dict[str, asyncio.Task[None]] = {}
+        self._calls: dict[str, Future[None]] = {}
         service.outcome_listeners.append(self._on_closed)
 
     def notify(self, link: FormLink, addresses: Sequence[Address], remind_after: float | None) -> None:
@@ -105,25 +106,30 @@ class Notifier:
 
     def call(self, on_asked: Callable[[Any], object], event: Event[Any], request: Request) -> None:
         if request.request_id not in self._calls:
-            # On the caller's loop, because an async function may use clients that belong to it.
-            task = self._calls[request.request_id] = asyncio.create_task(self._call(on_asked, event, request))
-            task.add_done_callback(lambda _: self._calls.pop(request.request_id, None))
+            # Not on the caller's loop, which may end or be blocked right after it has asked.
+            call = partial(self._call, on_asked, event, request, asyncio.get_running_loop())
+            running = self._calls[request.request_id] = background.submit(call, contextvars.copy_context())
+            running.add_done_callback(lambda _: self._calls.pop(request.request_id, None))
 
-    async def _call(self, on_asked: Callable[[Any], object], event: Event[Any], request: Request) -> None:
-        if await store_loop.run(lambda: _sent_at(self._service, request, "function", "on_asked")):
+    async def _call(
+        self, on_asked: Callable[[Any], object], event: Event[Any], request: Request, loop: asyncio.AbstractEventLoop
+    ) -> None:
+        if await _sent_at(self._service, request, "function", "on_asked"):
             return
         result = SendResult(service="Python")
         try:
             returned = await in_daemon_thread(on_asked, event)
             if inspect.isawaitable(returned):
-                await returned
+                # An async function may use clients that belong to the caller's loop.
+                loop = loop if loop.is_running() else asyncio.get_running_loop()
+                await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asyncio.wait_for(returned, None), loop))
         except Exception as error:
             # Not the error's message: HTTP clients put the URL of a webhook there.
             result.error = f"It raised {type(error).__name__}."
             frames = traceback.extract_tb(error.__traceback__)
             places = ", ".join(f"{os.path.basename(frame.filename)}:{frame.lineno}" for frame in frames)
             logger.warning("`on_asked` failed for “%s”. %s Traceback: %s", event.name, result.error, places)
-        await store_loop.run(lambda: _record(self._service, request, "function", "on_asked", result))
+        await _record(self._service, request, "function", "on_asked", result)
 
 
 class _Recipient:

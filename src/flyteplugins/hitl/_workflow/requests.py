@@ -238,7 +238,7 @@ async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None
     """Implements `new_event`. `create_event` has the other parameters."""
     if scope != "run":
         raise InvalidParameter(f'`scope={short_repr(scope)}` is not supported. Write `scope="run"`, or leave it out.')
-    settings = Settings.from_environment()
+    turn, settings = _next_turn(options), Settings.from_environment()
     answer: AnswerSpec[Any]
     if is_frame_type(data_type):
         answer = await in_thread(frame_spec, data_type, None if initial is UNSET else initial, is_slow=True)
@@ -247,7 +247,14 @@ async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None
     # The user's own types may block or call Flyte, so they can't run on this loop. It may be Flyte's.
     if initial is not UNSET:
         answer = await in_daemon_thread(_with_initial, answer, initial, settings)
-    return await create_event(answer, **options)
+    return await create_event(answer, turn=turn, **options)
+
+
+def _next_turn(options: Mapping[str, Any]) -> int:
+    """Counts the questions with one name. Call it before any `await`, so that a restart counts in the same order."""
+    if options["idempotency_key"] is not None:
+        return 1
+    return context.current_attempt().count(context.current_origin(None).action, _validate_name(options["name"]))
 
 
 async def create_event(
@@ -264,6 +271,7 @@ async def create_event(
     notify: object,
     remind_after: object,
     on_asked: object,
+    turn: int = 1,
     review: Review | None = None,
     items: Sequence[Items] = (),
     origin: Origin | None = None,
@@ -290,9 +298,7 @@ async def create_event(
     )
     table = answer.table if isinstance(answer, FrameSpec) else None
     runtime, origin = current_runtime(), origin or context.current_origin(key)
-    # Count before the first call to the store, so that concurrent events are counted in the order of the calls.
     attempt = context.current_attempt()
-    turn = 1 if key is not None else attempt.count(origin.action, question.name)
     retry = partial(runtime.retries.call, goal=f"ask “{clean_line(question.name)}”")
 
     async def find_endpoint() -> str:
@@ -475,7 +481,9 @@ async def ask_for_review(
     **options: Any,
 ) -> Event[list[Any]]:
     """Implements `new_review`. `create_event` has the other parameters."""
-    given = await validate_items(items)
+    turn, given = _next_turn(options), validate_items(items)
+    if not isinstance(given, list):
+        given = await in_daemon_thread(_rows_of, given)
     if not given:
         raise InvalidParameter("`items` is empty. Ask only if there is at least one item.")
     decision = spec_for(data_type, labels=labels, max_characters=Settings.from_environment().max_characters)
@@ -485,10 +493,11 @@ async def ask_for_review(
     answer = _review_spec(decision, data_type, allow_partial, suggested)
     chunks = await in_daemon_thread(lambda: tuple(split_items(_items(given, suggested, key))))
     review = Review(chunks=chunk_refs(chunks), decision_type=decision.name, allow_partial=bool(allow_partial))
-    return await create_event(answer, review=review, items=chunks, **options)
+    return await create_event(answer, turn=turn, review=review, items=chunks, **options)
 
 
-async def validate_items(items: Any) -> Sequence[Any]:
+def validate_items(items: Any) -> Any:
+    """Returns the items as a list, or as the data frame that they are."""
     is_frame = is_frame_type(type(items))
     # Iterating over the tables of other libraries returns their columns.
     is_other_table = not is_frame and hasattr(items, "columns")
@@ -499,7 +508,7 @@ async def validate_items(items: Any) -> Sequence[Any]:
         raise InvalidParameter(
             f"`items` has {len(given):,} items. The limit is {MAX_ITEMS:,} per review. Split them into several reviews."
         )
-    return await in_daemon_thread(_rows_of, given) if is_frame else list(given)
+    return given
 
 
 def _rows_of(frame: Any) -> list[dict[str, Any]]:
