@@ -688,6 +688,11 @@ def test_answer_does_not_load_the_long_keys_of_earlier_forms(site: Site) -> None
     assert bytes_read_by(site) - before < 3 * MB
 
 
+@pytest.mark.parametrize(("character", "status"), [("\x01", 422), ("\t", 303)])
+def test_control_characters_cannot_inflate_an_answer(site: Site, character: str, status: int) -> None:
+    assert send_rows(site, site.ask(list[str]), 200, "x" + character * 600).status_code == status
+
+
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})

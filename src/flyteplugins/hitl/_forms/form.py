@@ -135,6 +135,10 @@ _MAX_DEPTH = 64
 MAX_NAME_STEPS = 40
 """Maximum depth of a form's fields. Templates can't render deeper ones."""
 
+_CONTROL_CHARACTERS = [chr(code) for code in range(32) if chr(code) not in "\t\n\r"]
+_MAX_CONTROL_CHARACTERS = 100_000
+"""Each takes one byte in a form, but six in the stored JSON."""
+
 _TOO_DEEP = f"The answer is nested too deeply. The limit is {_MAX_DEPTH} levels."
 
 _SEVERAL_FIELDS = (
@@ -202,6 +206,8 @@ class Form:
         """Reads a submitted form. It must have exactly the fields of this form."""
         if any(name.count(".") > MAX_NAME_STEPS for name, _ in entries):
             raise InvalidValue(_TOO_DEEP)
+        if sum(map("".join(text for _, text in entries).count, _CONTROL_CHARACTERS)) > _MAX_CONTROL_CHARACTERS:
+            raise InvalidValue(f"The answer has more than {_MAX_CONTROL_CHARACTERS:,} control characters. Remove them.")
         # A copy, because entries track which names were read.
         entries = FormEntries(entries)
         try:
