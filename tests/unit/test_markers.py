@@ -105,9 +105,9 @@ async def test_answers_of_closed_questions_are_read_a_few_at_a_time(
         await answer_request(service, await create_request(service, question(name=f"q{number}")))
     read: list[str] = []
 
-    async def response(request: Request) -> Response | None:
+    async def response(request: Request, summarize: bool) -> Response | None:
         read.append(request.request_id)
-        return await Service.brief_response(service, request)
+        return await Service.brief_response(service, request, summarize=summarize)
 
     monkeypatch.setattr(service, "brief_response", response)
     async for _ in closed_requests(service, 20, ALL_QUESTIONS):

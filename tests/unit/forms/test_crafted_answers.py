@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections import namedtuple
 from datetime import timedelta
 from decimal import Decimal
@@ -294,3 +295,29 @@ def test_hiding_a_field_or_none_keeps_files_and_secrets_protected() -> None:
     form, forged = AnswerForm(Hidden), {"path": "/etc/passwd"}
     assert form.errors({"file": forged, "photo": forged}).keys() == {"file", "photo"}
     assert "hunter2" not in str(form.form.mask_secrets(form.parse_json({"token": "hunter2"})))
+
+
+class Steps(BaseModel):
+    kind: Literal["steps"]
+    steps: Annotated[Steps | Login, Field(discriminator="kind")] | list[Steps]
+
+
+class Branches(BaseModel):
+    kind: Literal["steps"]
+    steps: list[Branches] | tuple[Branches]
+
+
+@pytest.mark.parametrize("model", [Steps, Branches])
+def test_the_work_for_a_union_does_not_double_with_each_level(model: type[BaseModel]) -> None:
+    value: JsonValue = {"kind": "steps", "steps": []}
+    for _ in range(30):
+        value = {"kind": "steps", "steps": [value]}
+    form = AnswerForm(model).form
+    assert form.transform(form.parse_json(value), {}) == value
+
+
+def test_patterns_are_not_matched_again_to_show_an_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    form = AnswerForm(list[Annotated[str, Field(pattern=re.compile("^[a-z]+$"))] | Literal["-"]]).form
+    value = form.parse_json(["a", "-"])
+    monkeypatch.delattr("subprocess.Popen")
+    assert [part.text for part in form.format(value).parts] == ["a", "-"]

@@ -212,7 +212,7 @@ async def closed_requests(
     async def read(request_id: str) -> tuple[Request, Response] | None:
         with suppress(RequestNotFound, DamagedRecord):
             request = await service.request(request_id)
-            response = await service.brief_response(request)
+            response = await service.brief_response(request, summarize=True)
             return None if response is None else (request.brief(), response)
         return None
 

@@ -249,11 +249,12 @@ class Service:
             self._notify_listeners(response)
         return response
 
-    async def brief_response(self, request: Request) -> Response | None:
-        """Like `response`, but replaces the value, which may be very large, with a short text."""
+    async def brief_response(self, request: Request, *, summarize: bool = False) -> Response | None:
+        """Like `response`, but replaces the value, which may be very large, with a summary or an empty text."""
 
         def shorten(response: Response) -> Response:
-            text = Form(request.question.answer_schema).summary(response.value) if response.has_value(request) else ""
+            form = Form(request.question.answer_schema)
+            text = form.summary(response.value) if summarize and response.has_value(request) else ""
             return response.model_copy(update={"value": truncate(text), "rows": None})
 
         return await self.store.read(request.response_path, Response, shorten)

@@ -28,13 +28,14 @@ from .field_type import (
     nested_name,
     outline_of,
 )
-from .scalars import EXACT, StrType
+from .scalars import EXACT, SECRET_FORMAT, StrType
 from .validation import (
     InvalidValue,
     Node,
     ValidationProblem,
     ValidationProblems,
     check_count,
+    count_parts,
     count_values,
     describe,
     describe_kind,
@@ -43,6 +44,7 @@ from .validation import (
     join_words,
     label_from_name,
     read_json,
+    subschemas,
     validation_budget,
 )
 
@@ -584,16 +586,25 @@ class UnionType(FieldType):
             tag = members_of(value).get(self.tag_name)
             # Depending on its version, pydantic writes `True` or `true`.
             return next((key for key in (str(tag), json.dumps(tag)) if key in self.variants), None)
-        keys = [key for key, child in self.variants.items() if _may_be(child.node, value)]
+        keys = [key for key, child in self.variants.items() if _may_be(child, value)]
+        if not self._may_have_secrets:
+            keys = [key for key in keys if any(is_same(each, value) for each in _options(self.variants[key]))] or keys
         if len(keys) > 1:  # Only parse if needed, since each level of nesting does it again.
             # An encrypted secret may exceed the limits of its type, so that nothing accepts it.
             keys = [key for key in keys if _parses_as_itself(self.variants[key], value)] or keys
-            # Treat a value that could be a secret as one.
+        if len(keys) > 1 and self._may_have_secrets:  # Treat a value that could be a secret as one.
             keys.sort(key=lambda key: not self.variants[key].has_secret(value))
         return keys[0] if keys else None
 
+    @cached_property
+    def _may_have_secrets(self) -> bool:
+        parts = subschemas({**self.node.schema, "$defs": self.node.definitions})
+        return any(part.get("format") == SECRET_FORMAT for part in parts)
+
     def _first_match(self, value: object) -> JsonValue:
         """Parses a value as the first type that keeps it unchanged, or else as the first that accepts it."""
+        if isinstance(value, (list, dict)) and sum(_may_be(child, value) for child in self.variants.values()) > 1:
+            count_values(count_parts(value))  # `_key_of` will parse it again whenever the answer is used.
         readings: list[JsonValue] = []
         for child in self.variants.values():
             # Parse once per type: for recursive types, the work would double with each level.
@@ -611,8 +622,17 @@ def _is_null(schema: Mapping[str, object]) -> bool:
     return schema.get("type") == "null"
 
 
-def _may_be(node: Node, value: JsonValue) -> bool:
-    json_type = node.get("type")
+def _options(field_type: FieldType) -> Sequence[JsonValue]:
+    node = field_type.node
+    return [node["const"]] if "const" in node else list(node.get("enum", ()))
+
+
+def _may_be(field_type: FieldType, value: JsonValue) -> bool:
+    """Rules out a type without parsing the value."""
+    node = field_type.node
+    if options := _options(field_type):
+        return value in options
+    json_type = "object" if "discriminator" in node else node.get("type")
     return KIND in node or not isinstance(json_type, str) or json_type in _JSON_TYPES[type(value)]
 
 

@@ -80,7 +80,7 @@ class Store:
     def __init__(self, backend: Backend) -> None:
         self.url = backend.url
         self.backend = backend
-        self._parsing = Slots(1)
+        self._shortening = Slots(1)
         self._is_checked = False
         self._written_at = -math.inf
 
@@ -151,11 +151,9 @@ class Store:
             record = kind.from_bytes(content, shown)
             return record if shorten is None else shorten(record)
 
-        if len(content) <= LARGE_BYTES:
-            record = parse() if shorten is None else await in_thread(parse)
-        else:
-            async with self._parsing.acquire():
-                record = await in_thread(parse)
+        is_large = len(content) > LARGE_BYTES
+        async with self._shortening.acquire() if is_large and shorten else contextlib.nullcontext():
+            record = await in_thread(parse) if is_large or shorten else parse()
         if not record.belongs_at(path):
             raise DamagedRecord(
                 f"{shown} contains the record of another request. It was copied, or another program wrote it. Move it "

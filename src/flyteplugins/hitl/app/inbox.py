@@ -146,7 +146,7 @@ async def current_inbox(connection: HTTPConnection) -> Inbox | None:
     async with turn(connection, state.limits.listings):
         later = await _request(connection, only, given.get("later"))
         answered = await _request(connection, only, given.get("answered"))
-        response = None if answered is None else await state.service.brief_response(answered)
+        response = None if answered is None else await state.service.brief_response(answered, summarize=True)
     summary = None if answered is None or response is None else (answered.brief(), response)
     return Inbox(key=key, only=only, later=later and later.brief(), answered=summary)
 
