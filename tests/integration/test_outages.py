@@ -19,6 +19,7 @@ from flyte.io import File
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import AppUnavailable, StoreUnavailable
 from tests.support.flyte_backend import AppService, flyte_backend
+from tests.support.fork_server import run_python
 from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
 from tests.support.stores import RunningStore, open_store, use_env
 from tests.support.task_contexts import entered, task_context
@@ -69,6 +70,27 @@ async def test_status_and_cancel_wait_for_the_store(proxy: FaultProxy) -> None:
     outcome = await through_outage(proxy, event.cancel.aio)
     assert outcome.status == "cancelled"
     assert await event.status.aio() == "cancelled"
+
+
+MANY_QUESTIONS = """
+import asyncio, resource
+import flyteplugins.hitl as hitl
+
+async def main():
+    await asyncio.gather(*(hitl.new_event.aio("q", bool, show=f"{n}") for n in range(120)))
+
+resource.setrlimit(resource.RLIMIT_NOFILE, (100, 100))
+asyncio.run(main())
+"""
+
+
+async def test_many_questions_on_a_slow_store_do_not_use_up_the_file_descriptors(proxy: FaultProxy) -> None:
+    proxy.fail(matching("PUT", "/requests/"), Fault.delay(1), times=120)
+
+    result = await asyncio.to_thread(run_python, "-c", MANY_QUESTIONS, check=True)
+
+    assert "Too many open files" not in result.stderr
+    assert "Trying again" not in result.stderr
 
 
 async def test_saving_the_report_is_retried(proxy: FaultProxy, tmp_path: Path) -> None:

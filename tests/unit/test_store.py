@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import resource
+from functools import partial
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from obstore.store import S3Store
 
+from flyteplugins.hitl._core.concurrency import store_loop, store_slot
 from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._flyte.context import open_store
 from flyteplugins.hitl._storage import objects
-from flyteplugins.hitl._storage.objects import Backend, folder_at, url_problem, without_secrets
+from flyteplugins.hitl._storage.objects import Backend, MemoryBackend, folder_at, url_problem, without_secrets
 from flyteplugins.hitl._storage.store import AppendOnlyLog, Store
 from flyteplugins.hitl.errors import InvalidParameter, StoreUnavailable
+from tests.support.time_limits import shorten
 from tests.unit.fake_stores import Note, note
 
 
@@ -100,3 +105,24 @@ async def test_log_entries_are_never_overwritten(tmp_path: Path) -> None:
     log = await filled(tmp_path, 1)
 
     assert (await log.write(0, note("other"))).text == "0"
+
+
+@pytest.mark.asyncio
+async def test_a_busy_workflow_neither_times_out_nor_delays_the_app(monkeypatch: pytest.MonkeyPatch) -> None:
+    shorten(monkeypatch, store_call=0.05)
+    call = partial(MemoryBackend().with_timeout, AsyncMock(return_value="done"), "read", "path")
+
+    async def keep_a_slot() -> None:
+        async with store_slot():
+            await asyncio.Event().wait()
+
+    others = [store_loop.submit(keep_a_slot) for _ in range(100)]
+    waiting = store_loop.submit(call)
+    try:
+        assert await call() == "done"
+        await asyncio.sleep(0.1)
+        assert not waiting.done()
+    finally:
+        for each in others:
+            each.cancel()
+    assert await asyncio.wrap_future(waiting) == "done"

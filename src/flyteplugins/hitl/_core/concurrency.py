@@ -345,7 +345,32 @@ class BackgroundLoop:
         self._running = None
 
 
+_STORE_CALLS_AT_ONCE = 32
+"""For each background loop. Each call needs a socket or a file, and macOS allows a process only 256."""
+
+_this_thread = threading.local()
+_has_store_slot = contextvars.ContextVar("has_store_slot", default=False)
+
+
+@asynccontextmanager
+async def store_slot() -> AsyncIterator[None]:
+    """Limits the workflow's concurrent store calls. Enter it before a timeout starts. Nested blocks share a slot.
+
+    It only applies on background loops. The app has its own limits, which are fair to each user.
+    """
+    if _has_store_slot.get() or not hasattr(_this_thread, "store_slots"):
+        yield
+        return
+    async with _this_thread.store_slots:
+        _has_store_slot.set(True)
+        try:
+            yield
+        finally:
+            _has_store_slot.set(False)
+
+
 def _run(loop: asyncio.AbstractEventLoop) -> None:
+    _this_thread.store_slots = asyncio.Semaphore(_STORE_CALLS_AT_ONCE)
     asyncio.set_event_loop(loop)
     try:
         loop.run_forever()

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
-from .._core.concurrency import gather_limited, with_timeout
+from .._core.concurrency import gather_limited, store_slot, with_timeout
 from .._storage.records import Delivery, Message, Request, Response
 from .._storage.store import Store, new_nonce
 from ..errors import DamagedRecord, HitlError, RequestNotFound, StoreUnavailable
@@ -84,7 +84,8 @@ class Markers:
 
 async def _succeeds(write: Callable[[str], Awaitable[None]], path: str) -> bool:
     try:
-        await with_timeout(_WRITE_SECONDS, write(path))
+        async with store_slot():
+            await with_timeout(_WRITE_SECONDS, write(path))
     except (StoreUnavailable, asyncio.TimeoutError) as error:
         logger.debug("Could not update the inbox: %s", error)
         return False

@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from pydantic import JsonValue
 
-from .._core.concurrency import Once, in_thread, with_timeout
+from .._core.concurrency import Once, in_thread, store_slot, with_timeout
 from .._core.types import Channel, Status
 from .._forms.form import Form
 from .._storage.records import REQUEST_ID, Origin, Question, Request, Response, identity_of, origin_part, status_of
@@ -451,9 +451,12 @@ class Service:
 
     async def ring(self, request_id: str) -> None:
         """Rings the doorbell of the task that asked. Call this after writing an outcome or an answer to validate."""
-        write = self.store.write_bytes(doorbell_path(origin_part(request_id)), secrets.token_hex(8).encode())
         try:
-            await with_timeout(_RING_SECONDS, write)
+            async with store_slot():
+                await with_timeout(
+                    _RING_SECONDS,
+                    self.store.write_bytes(doorbell_path(origin_part(request_id)), secrets.token_hex(8).encode()),
+                )
         except (StoreUnavailable, asyncio.TimeoutError) as error:
             logger.debug("Could not ring for %s: %s", request_id, error)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import obstore
 
-from .._core.concurrency import Slots, in_daemon_thread, in_thread
+from .._core.concurrency import Slots, in_daemon_thread, in_thread, store_slot
 from ..errors import DamagedRecord
 from .folders import LocalFolder
 from .objects import ERRORS
@@ -25,6 +25,9 @@ _PARTS_AT_ONCE = 3
 
 _write_slots = Slots(4)
 """Limits the threads that write uploads to a local store. Folders take turns."""
+
+_attachment_slots = Slots(16)
+"""Limits the attachments that are stored at a time. They may take minutes, so they don't use `store_slot`."""
 
 
 class ChangedWhileRead(Exception):
@@ -100,7 +103,8 @@ class LargeObjects:
         async def read(position: int) -> bytes:
             try:
                 until = min(position + CHUNK_BYTES, end)
-                return bytes(await obstore.get_range_async(self._backend.bulk, path, start=position, end=until))
+                async with store_slot():
+                    return bytes(await obstore.get_range_async(self._backend.bulk, path, start=position, end=until))
             except FileNotFoundError as error:
                 await self._backend.check_missing(path, error)
                 raise self._missing_error(path) from None
@@ -171,7 +175,8 @@ class Blobs:
             ChangedWhileRead: Something writes to the file.
         """
         digest, size = await in_thread(_measure, content, is_slow=True)
-        await self._objects.put(_path(digest), _verified_chunks(content, digest), size)
+        async with _attachment_slots.acquire():
+            await self._objects.put(_path(digest), _verified_chunks(content, digest), size)
         return digest, size
 
     def stream(self, digest: str, start: int, end: int) -> AsyncIterator[bytes]:

@@ -30,7 +30,7 @@ from obstore.exceptions import (
 )
 from obstore.store import HTTPStore, LocalStore, MemoryStore, from_url
 
-from .._core.concurrency import check_obstore, in_daemon_thread, jitter, with_timeout
+from .._core.concurrency import check_obstore, in_daemon_thread, jitter, store_slot, with_timeout
 from ..errors import DamagedRecord, InvalidParameter, StoreUnavailable, TooManyRequests
 from .folders import LocalFolder
 
@@ -283,14 +283,16 @@ class Backend:
             raise self.unavailable(verb, path, last_error)
 
         try:
-            return await with_timeout(CALL_SECONDS, tries())
+            async with store_slot():
+                return await with_timeout(CALL_SECONDS, tries())
         except asyncio.TimeoutError:
             raise self.unavailable(verb, path, last_error) from None
 
-    async def with_timeout(self, call: Awaitable[T], verb: str, path: str) -> T:
-        """Awaits a call with the standard timeout."""
+    async def with_timeout(self, call: Callable[[], Awaitable[T]], verb: str, path: str) -> T:
+        """Makes a call with the standard timeout."""
         try:
-            return await with_timeout(CALL_SECONDS, call)
+            async with store_slot():
+                return await with_timeout(CALL_SECONDS, call())
         except asyncio.TimeoutError:
             raise self.unavailable(verb, path, None) from None
 

@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Generic, Protocol
 
-from .._core.concurrency import Slots, in_thread, jitter, with_timeout
+from .._core.concurrency import Slots, in_thread, jitter, store_slot, with_timeout
 from ..errors import DamagedRecord, StoreRefused, StoreUnavailable
 from .objects import RETRY_PAUSES, Backend, ObjectExists
 from .records import LARGE_BYTES, Record, RecordT, StoreCheck
@@ -106,7 +106,7 @@ class Store:
         Raises:
             StoreUnavailable: The store could not be reached, or it is unknown whether the write succeeded.
         """
-        return await self.backend.with_timeout(self._create(path, record), "write", path)
+        return await self.backend.with_timeout(lambda: self._create(path, record), "write", path)
 
     async def _create(self, path: str, record: RecordT) -> tuple[RecordT, bool]:
         content = await in_thread(record.to_bytes) if record.holds_answers else record.to_bytes()
@@ -234,7 +234,7 @@ class Store:
 
     async def probe(self) -> None:
         """Tests whether the store lets only one writer create an object. It leaves nothing behind."""
-        await self.backend.with_timeout(self._probe(), "write", _CHECK_PATH)
+        await self.backend.with_timeout(self._probe, "write", _CHECK_PATH)
 
     async def _probe(self) -> None:
         path = f"checks/probe-{secrets.token_hex(8)}"
@@ -304,7 +304,8 @@ class StoreClock:
         # Before the first `await`, so that concurrent calls don't all measure.
         self._next_sync = time.monotonic() + _RETRY_SECONDS
         try:
-            await (self._measure() if must_measure else with_timeout(_MEASURE_SECONDS, self._measure()))
+            async with store_slot():
+                await (self._measure() if must_measure else with_timeout(_MEASURE_SECONDS, self._measure()))
         except (StoreUnavailable, asyncio.TimeoutError) as error:
             if must_measure:
                 raise
