@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
+import subprocess
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
@@ -199,3 +202,39 @@ def test_a_review_that_is_asked_again_keeps_its_decisions(attempt: Attempt, app:
         progress = httpx.get(link.replace("/form/", "/review/").replace("?", "/progress?"), timeout=60)
         assert progress.json()["decided"] == decided
     assert first.status() == "replaced"
+
+
+WITH_SETS = """
+import dataclasses, typing, pandas, pydantic
+import flyteplugins.hitl as hitl
+
+tags = frozenset("abcdefgh")
+
+@dataclasses.dataclass(frozen=True)
+class Part:
+    tags: frozenset[str]
+
+class Document(pydantic.BaseModel):
+    parts: set[Part] | int = pydantic.Field(serialization_alias="Parts")
+    more: typing.Any = {"tags": tags}
+
+document = Document(parts={Part(tags), Part(tags - {"a"})}, more=[({1, None, *tags},)])
+frame = pandas.DataFrame({"count": 1, "cell": [document, object()]}, index=[tags, tags])
+for event in (
+    hitl.new_event("show", bool, show=[document, frame, hitl.show.Diff(tags, 1)], idempotency_key="show"),
+    hitl.new_event("model", Document, initial=document, on_timeout=document, idempotency_key="model"),
+    hitl.new_event("frame", pandas.DataFrame, initial=frame, idempotency_key="frame"),
+    hitl.new_review([document], key=lambda item: tags, idempotency_key="review"),
+):
+    print("asked", event.name, event.request_id)
+"""
+
+
+@pytest.mark.slow
+def test_sets_and_memory_addresses_do_not_change_a_question() -> None:
+    def asked(seed: str) -> list[str]:
+        command = [sys.executable, "-W", "error::UserWarning", "-c", WITH_SETS]
+        output = subprocess.check_output(command, env={**os.environ, "PYTHONHASHSEED": seed}, text=True)
+        return [line for line in output.splitlines() if line.startswith("asked")]
+
+    assert asked("1") == asked("2") != []

@@ -57,6 +57,11 @@ def test_text_is_shown_as_written(site: Site) -> None:
     event.cancel()
 
 
+def test_a_set_of_items_is_rejected() -> None:
+    with pytest.raises(hitl.errors.InvalidParameter, match="sorted"):
+        hitl.new_review({"a", "b"})
+
+
 def test_columns_with_the_same_name_are_rejected() -> None:
     with pytest.raises(hitl.errors.InvalidParameter, match="Rename"):
         hitl.new_review(pd.DataFrame([[1, 2]], columns=["a", "a"]))

@@ -320,9 +320,11 @@ def _by_label(options: Any) -> dict[str, Any]:
 
 
 def _label(option: Any) -> str:
+    from ._forms.stable import stable_text
+
     if isinstance(option, Enum):
         return option.value if isinstance(option.value, str) else option.name
-    return str(option)
+    return stable_text(option)
 
 
 def _with_fallback_label(options: EventOptions, by_label: Mapping[str, Any], *, several: bool) -> EventOptions:

@@ -21,6 +21,7 @@ from typing import Any, BinaryIO, TypeVar
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
+from .._forms.stable import stable_text, with_sorted_sets
 from .._storage.objects import is_disk_full
 from .._text import first_line, short_repr, truncate, type_of
 from ..errors import StoreUnavailable
@@ -164,7 +165,7 @@ def _json_text(content: JsonValue, *, sort_keys: bool = False) -> Source:
 
 def _as_json(value: Any) -> JsonValue:
     try:
-        plain = to_jsonable_python(value, bytes_mode="base64", fallback=_from_numpy)
+        plain = to_jsonable_python(with_sorted_sets(value), bytes_mode="base64", fallback=_from_numpy)
         # `parse_constant` turns NaN and infinity, which JSON doesn't have, into text.
         content: JsonValue = json.loads(json.dumps(plain), parse_constant=str)
     except Exception as error:  # Serializers of the author's models may raise anything.
@@ -177,7 +178,7 @@ def _as_json(value: Any) -> JsonValue:
 
 def _from_numpy(value: Any) -> Any:
     if hasattr(value, "tolist"):
-        return value.tolist()
+        return with_sorted_sets(value.tolist())
     raise TypeError(f"{type_of(value)} is not JSON")
 
 
@@ -393,6 +394,12 @@ def _write_csv(write: Callable[[BinaryIO], object], workspace: Workspace) -> Sou
 def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     # Leave out an index that only counts the rows.
     has_index = not (is_a(frame.index, "pandas", "RangeIndex") and frame.index.name is None)
+    frame = frame.copy(deep=False)
+    for number, (_, column) in enumerate(frame.items()):
+        if column.dtype == object:
+            frame.isetitem(number, _stable_cells(column).set_axis(frame.index))
+    if frame.index.dtype == object and frame.index.nlevels == 1:
+        frame.index = _stable_cells(frame.index)
     source = _write_csv(partial(frame.to_csv, index=has_index, encoding="utf-8", lineterminator="\n"), workspace)
     head = frame.head(limit)
     if has_index:
@@ -404,6 +411,13 @@ def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     are_numbers = [getattr(dtype, "kind", "O") in "iuf" for dtype in head.dtypes]
     first = _as_text(head.itertuples(index=False, name=None), head.dtypes)
     return Rows(names, are_numbers, first, len(frame), source)
+
+
+def _stable_cells(column: Any) -> Any:
+    from pandas.api.types import is_scalar
+
+    cells = [cell if is_scalar(cell) else stable_text(cell) for cell in column]
+    return type(column)(cells, dtype=object, name=column.name)
 
 
 def _polars_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:

@@ -26,6 +26,7 @@ from .choices import ChoiceType
 from .containers import key_text
 from .form import Form, Rows, matching_rows
 from .python_types import Fields, as_python, schema_of, tidy_defaults, to_pydantic_type, type_name, with_naive_datetimes
+from .stable import in_order, with_sorted_sets
 from .validation import (
     ROOT,
     InvalidValue,
@@ -334,7 +335,7 @@ class ValueEditor:
         if isinstance(value, Mapping):
             return parse_parts(((self._key(key), part) for key, part in value.items()), self.to_json)
         if isinstance(value, (*_SEQUENCES, *_SETS)):
-            return parse_items(value, self.to_json)
+            return parse_items(in_order(value), self.to_json)
         return self._scalar_to_json(value)
 
     def copy(self, value: Any) -> Any:
@@ -452,7 +453,7 @@ class ValueEditor:
             return self.to_json(value.get_secret_value())
         try:
             try:
-                return to_jsonable_python(value)  # type: ignore[no-any-return]
+                return to_jsonable_python(with_sorted_sets(value))  # type: ignore[no-any-return]
             except PydanticSerializationError:
                 # An author's class, which only its original schema can serialize.
                 return TypeAdapter(type(value)).dump_python(value, mode="json")  # type: ignore[no-any-return]

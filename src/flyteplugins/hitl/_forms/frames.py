@@ -29,6 +29,7 @@ from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, Fo
 from .form import Rows
 from .python_types import OPEN_A_FRAME
 from .scalars import parse_datetime
+from .stable import stable_text
 from .validation import MAX_CHANGE_PARTS, InvalidValue, Node, ValidationProblems, is_same, parse_items, read_json
 
 MAX_ROWS = 100_000
@@ -63,7 +64,6 @@ _FLOAT_FORMATS = {16: "<e", 32: "<f", 64: "<d"}
 _MAX_SAFE_INTEGER = 2**53 - 1
 """JavaScript rounds larger whole numbers."""
 
-_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")
 _MAX_SHOWN_CHARACTERS = 300
 
 
@@ -336,12 +336,11 @@ class _StoredCells(Sequence[Cell]):
 
 def as_text(value: object) -> str:
     """Formats a value that can't be edited: short, and the same in each attempt of a task."""
-    ordered = sorted(value, key=repr) if isinstance(value, (set, frozenset)) else value
     try:
-        text = str(ordered)
+        text = stable_text(value)
     except Exception:
-        text = short_repr(value)
-    text = truncate(_ADDRESS.sub("", text[:2000]), _MAX_SHOWN_CHARACTERS)
+        text = f"<{type(value).__name__}>"
+    text = truncate(text, _MAX_SHOWN_CHARACTERS)
     return text.encode(errors="backslashreplace").decode()
 
 

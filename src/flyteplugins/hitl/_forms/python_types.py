@@ -32,6 +32,7 @@ from .._text import first_line
 from ..errors import UnsupportedType
 from .field_type import field_type_of
 from .scalars import SCHEMES, SECRET_FORMAT, iso_duration
+from .stable import in_order, with_sorted_sets
 from .validation import CASE, ENGINE, FLAGS, STRIP, InvalidValue, Node, Schema, subschemas
 
 _HARMLESS_EXTRAS = frozenset({"title", "description", "examples", "deprecated", "readOnly", "writeOnly"})
@@ -357,6 +358,9 @@ class AnswerSchema(GenerateJsonSchema):
         if schema.get("default_factory") in (list, dict, set, tuple, frozenset):
             answer["default"] = {} if schema["default_factory"] is dict else []
         return answer
+
+    def encode_default(self, dft: Any) -> Any:
+        return super().encode_default(with_sorted_sets(dft))
 
     def union_schema(self, schema: Any) -> Schema:
         answer = super().union_schema(schema)
@@ -740,7 +744,7 @@ def _kind_of(value: Any) -> Any:
 
 def _type_of_kind(kind: Any, values: Sequence[Any]) -> Any:
     if kind in (list, set, frozenset):
-        parts = [part for value in values for part in value]
+        parts = [part for value in values for part in in_order(value)]
         return kind[_type_of_all(parts)] if parts else kind
     if kind is tuple:
         if len({len(value) for value in values}) > 1:

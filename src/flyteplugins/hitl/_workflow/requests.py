@@ -37,6 +37,7 @@ from .._forms.containers import review_schema
 from .._forms.form import check_sendable
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
 from .._forms.python_types import as_python
+from .._forms.stable import with_sorted_sets
 from .._forms.validation import ROOT, InvalidValue
 from .._storage.blobs import Blobs
 from .._storage.records import (
@@ -503,6 +504,9 @@ def validate_items(items: Any) -> Any:
     is_other_table = not is_frame and hasattr(items, "columns")
     if is_other_table or isinstance(items, (str, bytes, Mapping, BaseModel)) or not isinstance(items, Iterable):
         raise InvalidParameter(f"`items` is {type_of(items)}. Pass a list of items, or a pandas or polars data frame.")
+    if isinstance(items, (set, frozenset)):
+        # If we sorted it, `zip(items, decisions)` would pair the wrong ones.
+        raise InvalidParameter("`items` is a set, whose order changes when the task restarts. Pass `sorted(items)`.")
     given: Any = items if is_frame else list(items)
     if len(given) > MAX_ITEMS:
         raise InvalidParameter(
@@ -597,7 +601,7 @@ def _suggestion(decision: AnswerSpec[Any], value: Any, number: int) -> ProvidedV
 
 def _item_as_json(item: Any, number: int) -> JsonValue:
     try:
-        text = to_json(item, by_alias=True, inf_nan_mode="strings", fallback=_fallback).decode()
+        text = to_json(with_sorted_sets(item), by_alias=True, inf_nan_mode="strings", fallback=_fallback).decode()
         value: JsonValue = json.loads(text)
     except (PydanticSerializationError, ValueError, RecursionError) as error:
         raise InvalidParameter(
@@ -615,12 +619,12 @@ def _fallback(value: Any) -> Any:
     plain = as_python(value)
     if plain is value:
         raise TypeError(f"a {type(value).__name__} can't be written as JSON")
-    return plain
+    return with_sorted_sets(plain)
 
 
 def _group(value: Any, number: int) -> str:
     try:
-        return canonical_json([to_jsonable_python(as_python(value))])[1:-1].decode()
+        return canonical_json([to_jsonable_python(with_sorted_sets(as_python(value)))])[1:-1].decode()
     except (PydanticSerializationError, ValueError) as error:
         raise InvalidParameter(
             f"`key` of `items[{number}]` is {short_repr(value)}, which can't be compared: {first_line(error)}. Return "
