@@ -194,3 +194,10 @@ async def test_on_asked_runs_while_the_caller_blocks_its_loop(proxy: FaultProxy)
 
     assert asked.get(timeout=20) is event
     await event.cancel.aio()
+
+
+async def test_a_retry_only_sends_the_items_that_are_missing(proxy: FaultProxy) -> None:
+    for _ in range(2):
+        await (await hitl.new_review.aio(list(range(300)), "Label", bool)).cancel.aio()
+
+    assert sum(method == "PUT" and "/items/" in path for method, path in proxy.requests) == 3

@@ -202,7 +202,12 @@ async def gather_limited(calls: Iterable[Awaitable[T]], at_once: int = 16) -> li
         for number, call in remaining:
             results[number] = await call
 
-    await asyncio.gather(*(work() for _ in range(at_once)))
+    workers = [asyncio.create_task(work()) for _ in range(at_once)]
+    try:
+        await asyncio.gather(*workers)
+    finally:
+        for worker in workers:  # Otherwise, they would compete with the caller's next try.
+            worker.cancel()
     return [results[number] for number in range(len(results))]
 
 

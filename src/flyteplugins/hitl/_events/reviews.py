@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from pydantic import JsonValue
 from pydantic_core import to_json
 
-from .._core.concurrency import gather_limited, in_thread
+from .._core.concurrency import Slots, gather_limited, in_thread
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
 from .._forms.form import Form
@@ -266,10 +266,20 @@ class ItemStore:
 
     def __init__(self, store: Store) -> None:
         self._store = store
+        self._uploads = Slots(4)  # On a slow connection, more would all time out.
 
     async def put(self, chunks: Sequence[Items]) -> None:
         """Stores items. Safe to repeat."""
-        await gather_limited(self._store.create(_items_path(chunk.digest()), chunk) for chunk in chunks)
+
+        async def put(chunk: Items) -> None:
+            path = _items_path(chunk.digest())
+            if await self._store.backend.head(path) is not None:
+                await self._store.backend.confirm(path)
+                return
+            async with self._uploads.acquire():
+                await self._store.create(path, chunk)
+
+        await gather_limited(map(put, chunks))
 
     async def items(self, review: Review, start: int = 0, count: int | None = None) -> Sequence[Item]:
         """Reads some items of a review, in order.
