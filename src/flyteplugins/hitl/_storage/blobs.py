@@ -120,7 +120,7 @@ class LargeObjects:
 
         async def read() -> bytes:
             try:
-                found = await obstore.get_async(self._backend.store, path)
+                found = await obstore.get_async(self._backend.bulk, path)
             except FileNotFoundError as error:
                 await self._backend.check_missing(path, error)
                 raise self._missing_error(path) from None
@@ -186,7 +186,7 @@ class Blobs:
     async def read(self, digest: str, limit: int) -> bytes:
         """Reads a blob of at most `limit` bytes."""
         content = await self._objects.read(_path(digest), limit)
-        if hashlib.sha256(content).hexdigest() != digest:
+        if (await in_thread(hashlib.sha256, content)).hexdigest() != digest:
             raise DamagedRecord(f"{_path(digest)} was changed by another program. Delete it, and ask again.")
         return content
 

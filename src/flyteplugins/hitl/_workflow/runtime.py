@@ -18,7 +18,7 @@ from concurrent import futures
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .._core.concurrency import Once, Slots, background, has_flyte_loop, in_thread, run_sync
+from .._core.concurrency import Once, Slots, background, gather_limited, has_flyte_loop, in_thread, run_sync
 from .._core.settings import Settings, check_names, default_local_store
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
@@ -122,10 +122,14 @@ class RequestTracker:
         """Closes all open requests, because the process is exiting."""
         with self._lock:
             requests = tuple(self._open.values())
-        if requests:
-            # If the store is unavailable, a request ends at its deadline, or the next attempt finds it.
-            closing = asyncio.gather(*map(self._close, requests), return_exceptions=True)
-            await asyncio.wait({closing}, timeout=_CLOSING_SECONDS)
+
+        async def close(request: Request) -> None:
+            with contextlib.suppress(HitlError):
+                await self._close(request)
+
+        # If the store is unavailable, a request ends at its deadline, or the next attempt finds it.
+        closing = asyncio.create_task(gather_limited(map(close, requests), 32))
+        await asyncio.wait({closing}, timeout=_CLOSING_SECONDS)
 
     def _release(self, request_id: str) -> None:
         with self._lock:
