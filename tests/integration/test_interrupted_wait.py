@@ -58,6 +58,12 @@ def stored(folder: str) -> list[bytes]:
     return list(read_objects(f"{os.environ['FLYTE_HITL_STORE']}/{folder}").values())
 
 
+async def until_written(proxy: FaultProxy, part: str) -> None:
+    """Waits until a write reaches the proxy."""
+    while not any(method == "PUT" and part in path for method, path in proxy.requests):  # noqa: ASYNC110
+        await asyncio.sleep(0.01)
+
+
 async def until_stored(folder: str, text: bytes) -> None:
     for _ in range(300):
         if any(text in content for content in stored(folder)):
@@ -181,8 +187,7 @@ async def test_a_question_is_asked_again_if_it_is_being_replaced(proxy: FaultPro
 
     with entered(task_context(tmp_path)):
         replacing = asyncio.create_task(hitl.new_event.aio("deploy", bool, prompt="B"))
-        while not any(method == "PUT" and "/responses/" in path for method, path in proxy.requests):  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        await until_written(proxy, "/responses/")
         events = [await hitl.new_event.aio("deploy", bool, prompt="A"), await replacing]
 
         assert [(await each.cancel.aio()).status for each in events] == ["cancelled"] * 2
@@ -201,3 +206,26 @@ async def test_a_retry_only_sends_the_items_that_are_missing(proxy: FaultProxy) 
         await (await hitl.new_review.aio(list(range(300)), "Label", bool)).cancel.aio()
 
     assert sum(method == "PUT" and "/items/" in path for method, path in proxy.requests) == 3
+
+
+async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted(proxy: FaultProxy) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False, timeout_seconds=0.1)
+    async def pay(amount: int) -> str:
+        paid.append(amount)
+        return "paid"
+
+    proxy.fail(matching("PUT", "/result"), Fault.hang(60))
+    paying = asyncio.create_task(pay(5))
+    await until_written(proxy, "/result")
+    paying.cancel()
+    await asyncio.wait([paying])
+
+    assert "Nobody approved" in await pay(5)
+    assert paid == [5]
+
+
+async def test_an_iterator_that_a_retry_would_show_as_empty_is_rejected(proxy: FaultProxy) -> None:
+    with pytest.raises(hitl.errors.InvalidParameter, match="Pass a list"):
+        await hitl.new_event.aio("delete", bool, show={"files": map(str, range(3))})

@@ -317,3 +317,16 @@ async def test_listings_hide_files_of_killed_writers(local_store: str) -> None:
     Path(local_store, f"{PATH}#1").write_bytes(b"{half")  # noqa: ASYNC240
 
     assert await paths_in(store, "notes") == [PATH]
+
+
+async def test_a_disk_error_while_looking_for_a_folder_is_ignored(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store = Store.at(local_store)
+
+    def stat(*_: object, **__: object) -> None:
+        raise OSError(errno.ESTALE, "Stale file handle")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "stat", stat)
+        assert not await store.exists(PATH)

@@ -21,7 +21,7 @@ from typing import Any, BinaryIO, TypeVar
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
-from .._forms.stable import stable_text, with_sorted_sets
+from .._forms.stable import has_iterator, stable_text, with_sorted_sets
 from .._storage.objects import is_disk_full
 from .._text import first_line, short_repr, truncate, type_of
 from ..errors import StoreUnavailable
@@ -173,6 +173,8 @@ def _as_json(value: Any) -> JsonValue:
             f"it can't be written as JSON: {first_line(error)}. Pass plain values, dataclasses or pydantic models, "
             "without circular references."
         ) from None
+    if has_iterator(value):
+        raise CannotShow("it contains an iterator, which can only be read once. Pass a list instead.")
     return content
 
 
@@ -622,6 +624,8 @@ def _plotly_png(shown: Any) -> bytes:
             f"plotly can't draw it: {first_line(error)}. Install `kaleido` and Chrome (`plotly_get_chrome`), "
             "or draw the figure elsewhere and show the image."
         ) from None
+    if has_iterator(value):
+        raise CannotShow("it contains an iterator, which can only be read once. Pass a list instead.")
     return content
 
 

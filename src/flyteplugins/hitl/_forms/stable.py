@@ -75,6 +75,12 @@ def with_sorted_sets(value: Any, parents: tuple[int, ...] = ()) -> Any:
     return value
 
 
+def has_iterator(value: Any, parents: tuple[int, ...] = ()) -> bool:
+    """Whether a part of a value would be empty when it's read a second time."""
+    parts = () if id(value) in parents else _parts(value)
+    return isinstance(value, Iterator) or any(has_iterator(part, (*parents, id(value))) for _, part in parts)
+
+
 def _parts(value: Any) -> Iterable[tuple[Any, Any]]:
     if isinstance(value, dict):
         return value.items()

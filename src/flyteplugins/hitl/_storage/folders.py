@@ -142,7 +142,7 @@ class LocalFolder:
 
     async def is_folder(self, path: str) -> bool:
         async with self._lookups.acquire():
-            return await in_daemon_thread((self.root / path).is_dir)
+            return await in_daemon_thread(os.path.isdir, self.root / path)  # `Path.is_dir` raises disk errors.
 
     def _sync_names(self, folder: Path) -> None:
         """Makes the names in a folder durable, and on first use also syncs its parents."""

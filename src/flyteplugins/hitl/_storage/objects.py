@@ -67,7 +67,10 @@ _PERMANENT_ERRORS = (PermissionDeniedError, UnauthenticatedError, OSError)
 _SET_STORE = (
     "Set FLYTE_HITL_STORE to a folder, or to a URL such as s3://bucket/hitl, az://container/hitl or gs://bucket/hitl."
 )
-_TRANSIENT_DISK_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.ESTALE, errno.EMFILE, errno.ENFILE)
+_TRANSIENT_DISK_ERRORS = (
+    *(errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.EMFILE, errno.ENFILE),
+    *(errno.ESTALE, errno.ETIMEDOUT, errno.ENOTCONN, errno.EHOSTDOWN, errno.EAGAIN),  # From network file systems.
+)
 """Someone may free space, or the disk may come back. A missing permission won't fix itself."""
 
 

@@ -98,6 +98,9 @@ class ToolCall:
             try:
                 await self._create(f"{self._id}/result", CallResult(nonce=new_nonce(), result=sealed, finished_at=now))
                 return result
+            except asyncio.CancelledError:
+                self._attempt.uncertain_calls.add(self._content)  # The caller timed out, and may try again.
+                raise
             except StoreError as error:
                 problem = str(error)  # If this raised, the model would think that the tool didn't run.
         logger.warning("Could not record the result of “%s”. A restart will ask again. %s", self._tool.name, problem)
