@@ -6,6 +6,8 @@ The stores are a local folder, two S3-compatible servers, and Azure's emulator.
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path

@@ -624,8 +624,6 @@ def _plotly_png(shown: Any) -> bytes:
             f"plotly can't draw it: {first_line(error)}. Install `kaleido` and Chrome (`plotly_get_chrome`), "
             "or draw the figure elsewhere and show the image."
         ) from None
-    if has_iterator(value):
-        raise CannotShow("it contains an iterator, which can only be read once. Pass a list instead.")
     return content
 
 
