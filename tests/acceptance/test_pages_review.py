@@ -139,6 +139,32 @@ def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser:
     context.close()
 
 
+def test_an_unsaved_decision_never_overwrites_a_correction_in_another_window(app: LocalApp, browser: Browser) -> None:
+    request = app.review(texts(3))
+    with browser.new_context() as context:
+        first, second = context.new_page(), context.new_page()
+        app.open(first, request)
+        ready(first)
+        held = hold(first, "**/review/progress*")
+        first.keyboard.press("y")
+        wait_until_held(first, held, 1)
+        first.keyboard.press("y")
+        heading(first, 3, 3)
+
+        second.goto(f"{request.form_url}&item=2")
+        ready(second)
+        second.keyboard.press("n")
+        all_kept(second)
+        assert app.decisions(request) == {0: True, 1: False}
+
+        first.keyboard.press("y")
+        first.route("**/review/progress*", lambda route: route.continue_())
+        held[0].continue_()
+        all_kept(first)
+        assert app.decisions(request) == {0: True, 1: False, 2: True}
+        expect(first.get_by_role("button", name="Item 1 Reject")).to_be_visible()
+
+
 def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: Page) -> None:
     request = app.review(texts(3))
     app.open(page, request)

@@ -12,6 +12,7 @@ class ReviewQueue {
     this.address = address;
     this.on = on;
     this.waiting = new Map();
+    this.waitingKey = null;
     this.sending = null;
     this.left = [];
     this.failures = 0;
@@ -21,6 +22,11 @@ class ReviewQueue {
     this.prefix = `hitl-review:${request}:`;
     this.name = this.prefix + ReviewQueue.key();
     this.takeOver();
+    // Once another window has copied the waiting batch, it must keep its key, so that the app only saves it once.
+    addEventListener("storage", ({ newValue }) => {
+      if (this.waiting.size && newValue?.includes(this.waitingKey)) this.left.push(this.taken());
+      for (const batch of [this.sending, ...this.left]) if (batch && newValue?.includes(batch.key)) batch.mayBeSaved = true;
+    });
     addEventListener("pagehide", () => this.sendOnTheWayOut());
     document.addEventListener("visibilitychange", () => { if (document.hidden) this.sendOnTheWayOut(); });
   }
@@ -32,6 +38,8 @@ class ReviewQueue {
   // `entries` are form entries, or null to withdraw the decision.
   put(number, entries) {
     this.waiting.set(number, entries);
+    // A key must never have two contents.
+    this.waitingKey = ReviewQueue.key();
   }
 
   schedule() {
@@ -79,7 +87,7 @@ class ReviewQueue {
       // Only now, because a progress reply that arrived in the meantime may not include this batch.
       const batch = this.sending;
       this.sending = null;
-      if (reply.ok) await this.on.kept(result, batch.changes);
+      if (reply.ok) await this.on.kept(result, batch);
       else if (reply.status === 409 || reply.status === 410) this.close();
       else this.on.refused(result, batch.changes);
       this.forget(batch);
@@ -90,7 +98,7 @@ class ReviewQueue {
   }
 
   taken() {
-    const batch = { key: ReviewQueue.key(), changes: [...this.waiting] };
+    const batch = { key: this.waitingKey, changes: [...this.waiting] };
     this.waiting.clear();
     return batch;
   }
@@ -112,6 +120,7 @@ class ReviewQueue {
   }
 
   tryAgainLater() {
+    this.sending.mayBeSaved = true;
     this.failures += 1;
     this.report();
     // The next decision retries, and so does the reader's return to the page.
@@ -143,8 +152,7 @@ class ReviewQueue {
 
   store() {
     const batches = [...(this.sending ? [this.sending] : []), ...this.left];
-    // This batch may still grow, so it gets a new key each time. A key must never have two contents.
-    if (this.waiting.size) batches.push({ key: ReviewQueue.key(), changes: [...this.waiting] });
+    if (this.waiting.size) batches.push({ key: this.waitingKey, changes: [...this.waiting] });
     try {
       if (batches.length) localStorage.setItem(this.name, JSON.stringify(batches));
       else localStorage.removeItem(this.name);
@@ -153,15 +161,16 @@ class ReviewQueue {
     }
   }
 
-  // Takes over decisions from tabs that were closed before the app had them.
+  // Takes over the unsaved decisions of other tabs, because those may be closed.
   takeOver() {
     try {
       for (const name of Object.keys(localStorage).filter((each) => each.startsWith(this.prefix))) {
-        for (const batch of JSON.parse(localStorage.getItem(name))) this.left.push({ ...batch, from: name });
+        for (const batch of JSON.parse(localStorage.getItem(name))) this.left.push({ ...batch, from: name, mayBeSaved: true });
       }
     } catch {
       this.left = [];
     }
+    this.store();
   }
 
   forget(batch) {

@@ -26,7 +26,7 @@ class Review {
     this.place = document.getElementById("review-form");
     this.forms = this.isChoice ? null : new ReviewForms(this.place, this.number);
     this.queue = new ReviewQueue(data.request, data.token, new URL(`${data.base}review/progress`, location.href), {
-      kept: (progress, changes) => this.kept(progress, changes),
+      kept: (progress, batch) => this.kept(progress, batch),
       refused: (problem, changes) => this.refused(problem, changes),
       closed: () => showNotice("This review was closed. Your last decisions aren’t part of it.", linkToOutcome()),
       state: showSaved,
@@ -350,7 +350,7 @@ class Review {
     return this.goOn(number, `Applied to ${more}. `);
   }
 
-  async kept(progress, changes) {
+  async kept(progress, { changes, mayBeSaved }) {
     if (this.forms) {
       for (const [number] of changes) {
         this.forms.kept(number);
@@ -358,6 +358,8 @@ class Review {
       }
     }
     this.least = Math.max(this.least, progress.seen || 0);
+    // If the app had this batch already, someone may have corrected it since. So load all decisions.
+    if (mayBeSaved) this.seen = 0;
     if (progress.seen === this.seen + 1) this.seen = progress.seen;
     else await this.refresh();
   }
