@@ -693,6 +693,13 @@ def test_control_characters_cannot_inflate_an_answer(site: Site, character: str,
     assert send_rows(site, site.ask(list[str]), 200, "x" + character * 600).status_code == status
 
 
+def test_rows_with_the_same_key_do_not_multiply_their_errors(site: Site) -> None:
+    link = site.ask(dict[str, int])
+    rows = {f"value.{row}.{part}": "x" for row in range(500) for part in ("key", "value")}
+    fields = {"request_id": link.request_id, "token": link.token, "value": list(range(500)), **rows}
+    assert len(site.client.post("/submit", data=fields).content) < 2 * MB
+
+
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})

@@ -136,6 +136,8 @@ class PageBudget:
         added = sum(len(each.added) for each in shown.rows) + len(shown.added)
         self._fields_left -= max(1 + len(shown.choices) / 10, characters / 400, added / 25)
         self._fields_left -= (len(shown.name) + len(shown.path)) / 100
+        # Rows of a map that have the same key also repeat each other's errors.
+        self._fields_left -= sum(1 + len(each) / 100 for each in shown.errors)
         # Each of these takes up to 100 bytes of memory while it is escaped for a page.
         self._fields_left -= sum(map((shown.text + shown.exact).count, "\"'<>&")) / 50
         if self._fields_left < 0:
