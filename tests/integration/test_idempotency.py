@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 import threading
+import uuid
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import replace
@@ -16,6 +17,7 @@ from typing import Any
 
 import httpx
 import pytest
+from flyte.io import File
 
 import flyteplugins.hitl as hitl
 from tests.support.apps import running_app
@@ -238,3 +240,16 @@ def test_sets_and_memory_addresses_do_not_change_a_question() -> None:
         return [line for line in output.splitlines() if line.startswith("asked")]
 
     assert asked("1") == asked("2") != []
+
+
+@pytest.mark.parametrize("content", [b"text", b"\0\xff"])
+def test_the_random_name_of_a_flyte_file_does_not_change_a_question(
+    attempt: Attempt, content: bytes, tmp_path: Path
+) -> None:
+    request_ids = set()
+    for _ in range(2):
+        with attempt():
+            file: File[Any] = File(path=str(tmp_path / uuid.uuid4().hex))  # As `File.new_remote()` names it.
+            Path(file.path).write_bytes(content)
+            request_ids.add(ask(show=file).request_id)
+    assert len(request_ids) == 1

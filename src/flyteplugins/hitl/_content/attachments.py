@@ -121,7 +121,8 @@ class Workspace:
 
     def name_file(self, source: Source, name: str, suffix: str = "") -> Source:
         """Gives a file the author's name for downloads. If there is none, it keeps its own or gets the stem."""
-        if not name and source.file_name:
+        # `File.new_remote()` picks a random name, which would make it a new question after each restart.
+        if not name and source.file_name and not re.fullmatch("[0-9a-f]{32}", source.file_name):
             return source
         chosen = name or self.stem
         if "." not in chosen.strip("."):
