@@ -135,6 +135,9 @@ def _series(cells: list[Cell], column: Column, dtype: Any) -> Any:
         counts = np.array([_NOT_A_TIME if value is None else value for value in values], dtype="int64")
         timestamps = pd.Series(counts.view(f"datetime64[{column.unit}]"))
         return timestamps if column.zone is None else timestamps.dt.tz_localize("UTC").dt.tz_convert(dtype.tz)
+    if isinstance(dtype, pd.UInt64Dtype):  # pandas would round some lists of large numbers to floats.
+        numbers = np.array([value or 0 for value in values], dtype="uint64")
+        return pd.Series(pd.arrays.IntegerArray(numbers, np.array([value is None for value in values], dtype=bool)))
     return pd.Series(values, dtype=dtype)
 
 
