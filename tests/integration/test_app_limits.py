@@ -700,6 +700,22 @@ def test_rows_with_the_same_key_do_not_multiply_their_errors(site: Site) -> None
     assert len(site.client.post("/submit", data=fields).content) < 2 * MB
 
 
+@pytest.mark.parametrize("name", ["value", "unknown", "later"])
+def test_page_does_not_repeat_long_ids_and_names(site: Site, name: str) -> None:
+    link = site.ask(File if name == "value" else list[str])
+    sent: dict[str, Any] = {"value": {"value": '"' * MB}, "unknown": {'"' * MB: ""}, "later": {"value": [*range(30)]}}
+    query = {"inbox": site.inbox_key(link), "later": "x" * 20_000} if name == "later" else {}
+    fields = {"request_id": link.request_id, "token": link.token, **sent[name]}
+    assert len(site.client.post("/edit", params=query, data=fields).content) < MB
+
+
+def test_largest_integers_in_a_table_are_exact(site: Site) -> None:
+    numbers = [2**63, 10**17 + 1]
+    link = site.ask(pd.DataFrame, initial=pd.DataFrame({"id": pd.Series([1, 2], dtype="UInt64")}))
+    site.answer(link, {"edited": [[row, 0, str(number)] for row, number in enumerate(numbers)]})
+    assert link.wait()["id"].tolist() == numbers
+
+
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})

@@ -7,12 +7,14 @@ from http import HTTPStatus
 
 import httpx
 import pytest
+from starlette.requests import HTTPConnection
 from starlette.requests import Request as HttpRequest
 from starlette.responses import Response as HttpResponse
 from starlette.routing import Route, Router
 
 from flyteplugins.hitl.app import problems
-from flyteplugins.hitl.errors import StoreUnavailable
+from flyteplugins.hitl.app.rendering import markup
+from flyteplugins.hitl.errors import BodyTooLarge, StoreUnavailable
 
 
 async def fail(http_request: HttpRequest) -> HttpResponse:
@@ -56,3 +58,10 @@ async def test_error_page_that_fails_is_replaced_by_its_own_error(monkeypatch: p
 
     assert reply.status_code == HTTPStatus.SERVICE_UNAVAILABLE
     assert reply.headers["retry-after"]
+
+
+def test_a_page_has_a_size_limit() -> None:
+    connection = HTTPConnection({"type": "http", "path": "/"})
+    with pytest.raises(BodyTooLarge):
+        markup(connection, "home.html", version='"' * 4_000_000)
+    assert "3.0" in markup(connection, "home.html", version="3.0" * 20)

@@ -16,6 +16,7 @@ from .validation import InvalidValue, Node, describe, format_path, join_words
 
 UPLOAD_ID = re.compile(r"[a-z2-7]{26}")
 
+_MAX_ID_CHARACTERS = 30
 _UNITS = ("bytes", "kB", "MB", "GB", "TB")
 
 
@@ -61,9 +62,7 @@ class FileType(FieldType):
             yield name, str(members_of(value)["upload"])
 
     def field(self, context: FieldContext) -> FormField:
-        return self.build_field(
-            context, FileField, uploads=context.entries.rows(context.name)[-1:], **_limits_and_hint(self.node)
-        )
+        return self.build_field(context, FileField, uploads=_uploads(context)[-1:], **_limits_and_hint(self.node))
 
     def format(self, value: JsonValue) -> FormattedValue:
         content = members_of(value)
@@ -85,7 +84,7 @@ class FilesType(OneFieldType):
         return super().matches(node) and node.child(node["items"]).get(KIND) == FileType.name
 
     def field(self, context: FieldContext) -> FormField:
-        path, uploads = format_path(context.path), context.entries.rows(context.name)
+        path, uploads = format_path(context.path), _uploads(context)
         # The files have no fields of their own, so their errors are shown here.
         errors = context.errors.get(path, ()) + tuple(
             f"{number + 1}: {reason}"
@@ -97,6 +96,11 @@ class FilesType(OneFieldType):
         return self.build_field(
             context, FileField, is_required=is_required, uploads=uploads, takes_several=True, errors=errors, **limits
         )
+
+
+def _uploads(context: FieldContext) -> tuple[str, ...]:
+    # Invalid IDs stay, so that people can remove them, and the errors have the right numbers.
+    return tuple(each[:_MAX_ID_CHARACTERS] for each in context.entries.rows(context.name))
 
 
 def _limits_and_hint(node: Node) -> dict[str, object]:

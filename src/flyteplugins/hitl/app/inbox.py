@@ -31,6 +31,7 @@ router = APIRouter(default_response_class=HTMLResponse)
 _PER_PAGE = 25
 _MAX_CLOSED = 100
 _MAX_WORDS = 20
+_MAX_QUERY_CHARACTERS = 300  # Valid ones are shorter. Each button of a form repeats the query.
 _SEARCH_FROM = 10  # The page has a search and filters if there are this many questions.
 
 _NEXT_SECONDS = 0.5
@@ -117,7 +118,8 @@ def inbox_query(connection: HTTPConnection) -> str:
     if _given_key(connection) is None:
         return ""
     given = connection.query_params
-    return "".join(f"&{urlencode({name: given[name]})}" for name in ("inbox", "later") if name in given)
+    query = "".join(f"&{urlencode({name: given[name]})}" for name in ("inbox", "later") if name in given)
+    return query if len(query) <= _MAX_QUERY_CHARACTERS else ""
 
 
 def to_next_question(connection: HTTPConnection, answered: str) -> RedirectResponse:

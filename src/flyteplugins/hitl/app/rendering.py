@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
 from http import HTTPStatus
@@ -28,7 +29,13 @@ from .._forms.files import format_size
 from .._forms.form import Form
 from .._forms.validation import label_from_name
 from .._text import truncate
+from ..errors import BodyTooLarge
 from .state import proof_key_of_app
+
+_MAX_CHARACTERS = 16_000_000
+"""For all values in a page, after escaping. This catches text that a template repeats, but `PageBudget` doesn't see."""
+
+_characters = ContextVar("characters", default=0)
 
 
 async def render(
@@ -51,6 +58,7 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
     Args:
         base: The relative path to the app's root, if the HTML goes into a page at another address.
     """
+    _characters.set(0)
     return _environment.get_template(template).render(
         base=base_of(connection) if base is None else base,
         static_version=STATIC_VERSION,
@@ -95,9 +103,18 @@ def _template_of(field: FormField) -> str:
     return name if name in _template_names else "fields/input.html"
 
 
+def _counted(value: object) -> object:
+    if type(value) is str and len(value) > 40:  # Not `Markup`, whose parts have been counted.
+        _characters.set(_characters.get() + len(value) + 4 * sum(map(value.count, "\"'<>&")))
+        if _characters.get() > _MAX_CHARACTERS:
+            raise BodyTooLarge("The answer is too large to show. Send a shorter one.")
+    return value
+
+
 _environment = Environment(
     loader=PackageLoader("flyteplugins.hitl.app"),
     autoescape=True,
+    finalize=_counted,
     undefined=StrictUndefined,
     trim_blocks=True,
     lstrip_blocks=True,
