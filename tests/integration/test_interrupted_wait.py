@@ -1,4 +1,4 @@
-"""Interrupting a question in a notebook, where the process keeps running."""
+"""Questions that are interrupted, by their caller or by the store, while the process keeps running."""
 
 from __future__ import annotations
 
@@ -229,3 +229,25 @@ async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted
 async def test_an_iterator_that_a_retry_would_show_as_empty_is_rejected(proxy: FaultProxy) -> None:
     with pytest.raises(hitl.errors.InvalidParameter, match="Pass a list"):
         await hitl.new_event.aio("delete", bool, show={"files": map(str, range(3))})
+
+
+@pytest.mark.parametrize(("method", "folder"), [("HEAD", "/checks/clock"), ("GET", "/responses/")])
+async def test_a_maintenance_page_counts_as_an_outage(proxy: FaultProxy, method: str, folder: str) -> None:
+    proxy.fail(matching(method, folder), Fault.status(200, b"<html>Back soon</html>"))
+    event = await hitl.new_event.aio("deploy", bool)
+
+    assert await event.status.aio() == "pending"
+    assert (await event.cancel.aio()).asked_at.year > 1970
+
+
+async def test_a_restart_does_not_read_all_questions_again_if_one_read_is_refused(
+    proxy: FaultProxy, tmp_path: Path
+) -> None:
+    with entered(task_context(tmp_path)):
+        await (await hitl.new_event.aio("deploy", bool)).cancel.aio()
+    proxy.fail(matching("GET", "/requests/"), Fault.status(403))
+    seen = len(proxy.requests)
+
+    with entered(task_context(tmp_path)):
+        await hitl.new_event.aio("deploy", bool)
+    assert sum("prefix=" in path and "requests" in path for _, path in proxy.requests[seen:]) == 1

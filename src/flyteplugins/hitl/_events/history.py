@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -10,7 +11,7 @@ from .._core.concurrency import Once, gather_limited
 from .._core.types import Channel
 from .._storage.records import Request, Response, path_by_origin
 from .._storage.store import Store
-from ..errors import DamagedRecord
+from ..errors import DamagedRecord, StoreUnavailable
 
 _FOLDER = "requests"
 _READS_AT_ONCE = 64
@@ -35,11 +36,16 @@ def was_abandoned(response: Response | None) -> bool:
 async def list_requests(store: Store, origin_id: str | None = None) -> list[Request]:
     """All requests of a store or of one origin, the oldest first. Damaged records are skipped."""
 
-    async def read(path: str) -> Request | None:
+    async def read(path: str, tries: int = 3) -> Request | None:
         try:
             request = await store.read_expected(path, Request)
         except DamagedRecord:
             return None
+        except StoreUnavailable as error:
+            # The store doesn't retry errors like 403. If a few calls get one, a long list would never be complete.
+            if tries == 1 or error.retry_for_seconds == math.inf:
+                raise
+            return await read(path, tries - 1)
         # Someone may have copied a record within its folder.
         return request if request is not None and request_path(request.request_id) == path else None
 

@@ -273,7 +273,8 @@ class ItemStore:
 
         async def put(chunk: Items) -> None:
             path = _items_path(chunk.digest())
-            if await self._store.backend.head(path) is not None:
+            existing = await self._store.backend.head(path)
+            if existing is not None and existing["size"] == len(chunk.to_bytes()):
                 await self._store.backend.confirm(path)
                 return
             async with self._uploads.acquire():

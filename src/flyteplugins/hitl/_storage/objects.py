@@ -226,9 +226,12 @@ class Backend:
 
         async def read() -> ObjectMeta | None:
             try:
-                return await obstore.head_async(self.store, path)
+                meta = await obstore.head_async(self.store, path)
             except FileNotFoundError:
                 return None
+            if self.folder is None and not meta["last_modified"].timestamp():  # Such as a gateway's maintenance page.
+                raise GenericError("Its server replied without the time of the object.")
+            return meta
 
         return await self.retry(read, "read", path)
 

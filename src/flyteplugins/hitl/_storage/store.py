@@ -146,6 +146,8 @@ class Store:
         if content is None:
             return None
         shown = self.backend.display_path(path)
+        if self._is_checked and self.backend.folder is None and content[:100].lstrip().startswith(b"<"):
+            raise StoreUnavailable(f"The store sent a web page instead of {shown}. Check that its server is running.")
 
         def parse() -> RecordT:
             record = kind.from_bytes(content, shown)
@@ -327,7 +329,7 @@ class StoreClock:
             meta = await self._touch()
             ended = self._machine.now()  # Not before the read: another process may have written the object again.
             is_slow = (ended - started).total_seconds() > _MEASURE_SECONDS
-            if meta is None or self._step_since(lead) or (is_slow and tries_left):
+            if meta is None or meta["size"] or self._step_since(lead) or (is_slow and tries_left):
                 continue
             written = meta["last_modified"]
             # Stores truncate timestamps to whole seconds.
