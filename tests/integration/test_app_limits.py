@@ -716,6 +716,12 @@ def test_largest_integers_in_a_table_are_exact(site: Site) -> None:
     assert link.wait()["id"].tolist() == numbers
 
 
+def test_errors_about_uploads_do_not_repeat_a_long_key(site: Site) -> None:
+    uploads = [letter * 26 for letter in "abcdefghijklmnopqrst"]
+    reply = site.send_json(site.ask(dict[str, list[File]]), {"x" * 100_000: uploads})
+    assert (reply.status_code, len(reply.content) < MB) == (422, True)
+
+
 def begun_form(site: Site, link: Question) -> socket.socket:
     """Begins to send a form with a file."""
     query = urlencode({"request_id": link.request_id, "token": link.token})

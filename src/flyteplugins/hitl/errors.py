@@ -41,7 +41,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, ClassVar
 
-from ._text import clean, type_of
+from ._text import clean, truncate, type_of
 
 if TYPE_CHECKING:
     from ._storage.records import Response
@@ -199,6 +199,8 @@ class InvalidAnswer(HitlError):
     title = "The answer is invalid"
 
     def __init__(self, *errors: FieldError) -> None:
+        # The sender chooses some names in a path, and each error repeats them.
+        errors = tuple(FieldError(field=truncate(each.field, 1_000), reason=each.reason) for each in errors)
         super().__init__(" ".join(f"{error.field}: {error.reason}" for error in errors))
         self.args = errors
         self.errors = errors

@@ -25,7 +25,7 @@ from .._forms.validation import MAX_PROBLEMS, ROOT, InvalidValue, count_parts
 from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
 from .._storage.records import Question, StoredFile, UploadRecord
 from .._storage.store import Clock, Store, new_nonce
-from .._text import quoted
+from .._text import quoted, truncate
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, MediaTypeRefused, UploadNotFound, UploadTooLarge
 from .answers import invalid_answer
 from .links import base32
@@ -268,7 +268,7 @@ def _errors(field: FileField, found: Mapping[str, UploadRecord]) -> Iterator[Fie
             _check_type(upload.media_type, upload.name, field.limits)
         except (UploadNotFound, UploadTooLarge, MediaTypeRefused) as error:
             path = f"{field.path}.{number}" if field.takes_several else field.path
-            yield FieldError(field=path, reason=error.detail)
+            yield FieldError(field=truncate(path, 1_000), reason=error.detail)
 
 
 def _not_found() -> UploadNotFound:

@@ -28,7 +28,6 @@ from .._forms.form import MAX_FORM_FIELDS, Form
 from .._forms.validation import MAX_CHANGE_PARTS, ROOT, read_json
 from .._storage.records import Request
 from .._storage.store import reserve_memory
-from .._text import truncate
 from ..errors import (
     AccessDenied,
     BodyTooLarge,
@@ -374,7 +373,7 @@ def _validate(kind: type[BodyT], fields: dict[str, Any]) -> BodyT:
         raise InvalidAnswer(
             *(
                 FieldError(
-                    field=truncate(".".join(map(str, each["loc"]))),
+                    field=".".join(map(str, each["loc"])),
                     reason="This field is required." if each["type"] == "missing" else f"{each['msg']}.",
                 )
                 for each in problems
@@ -409,7 +408,7 @@ def _form_body(kind: type[FormT], pairs: Iterable[Pair]) -> FormT:
             fields[name] = text
     if errors:
         found = list(errors.items())[:_MAX_ERRORS]
-        raise InvalidAnswer(*(FieldError(field=truncate(name), reason=reason) for name, reason in found))
+        raise InvalidAnswer(*(FieldError(field=name, reason=reason) for name, reason in found))
     return _validate(kind, {**fields, "entries": FormEntries(answer), "secrets": frozenset(secrets)})
 
 
