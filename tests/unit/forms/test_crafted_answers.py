@@ -164,6 +164,10 @@ def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: ob
         (Login, {"password": "x"}),
         (Refusal, {}),
         (list[FilePath], ["x" * 300]),
+        (create_model("Strict", __config__={"strict": True}, url=(AnyUrl, ...)), {"url": "https://a.b/a|b"}),
+        (Annotated[AnyUrl, Field(strict=True)], "https://a.b/a|b"),
+        (set[RootModel[str]], ["a"]),
+        (Annotated[int | Literal["auto"], Field(gt=0)], "auto"),
     ],
 )
 def test_the_workflow_rejects_what_the_app_cannot_check(data_type: Any, value: object) -> None:
@@ -321,3 +325,11 @@ def test_patterns_are_not_matched_again_to_show_an_answer(monkeypatch: pytest.Mo
     value = form.parse_json(["a", "-"])
     monkeypatch.delattr("subprocess.Popen")
     assert [part.text for part in form.format(value).parts] == ["a", "-"]
+
+
+@pytest.mark.parametrize("is_key", [False, True])
+def test_a_text_that_is_too_long_is_not_matched_against_a_pattern(is_key: bool) -> None:
+    digits: Any = Annotated[str, Field(pattern="^[0-9]+$")]
+    text = "x" * 200_000
+    errors = str(AnswerForm(dict[digits, int] if is_key else digits).errors({text: 1} if is_key else text))
+    assert ("Shorten it" in errors, "must match" in errors) == (True, False)

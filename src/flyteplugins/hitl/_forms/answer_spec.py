@@ -185,6 +185,10 @@ class PydanticSpec(AnswerSpec[T]):
             raise InvalidValue(*_problems(error)) from None
         except (OverflowError, RecursionError):
             raise InvalidValue("A value is too large, or nested too deeply.") from None
+        except TypeError as error:  # Such as for `gt=0` on a union, if the answer is text.
+            if not str(error).startswith("Unable to apply constraint"):
+                raise
+            raise InvalidValue("The question has a limit that can't be applied to this kind of value.") from None
         except OSError as error:  # Pydantic looks up types such as `FilePath` on disk.
             if error.errno not in (errno.ENAMETOOLONG, errno.EACCES):
                 raise

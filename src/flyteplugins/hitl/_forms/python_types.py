@@ -167,13 +167,19 @@ class AnswerSchema(GenerateJsonSchema):
             answer |= {keyword: _limit_as_text(limit) for keyword, limit in limits.items() if limit is not None}
         # A model's limits for text also apply to secrets and email addresses, but their schemas don't say so.
         limits_text = self._config.str_min_length or self._config.str_max_length
-        if _has_hidden_rules(schema, answer) or (limits_text and answer.get("format") in CHECKED_FORMATS):
+        # They also apply to a dataclass inside it, which may share its schema with other uses.
+        inherits_limits = answer.get("format") in CHECKED_FORMATS or schema["type"] in ("dataclass", "definition-ref")
+        is_strict_url = answer.get("format") == "uri" and (
+            self._config.strict or any(each.get("strict") for each in _core_parts(schema, {}))
+        )
+        if _has_hidden_rules(schema, answer) or (limits_text and inherits_limits) or is_strict_url:
             self.needs_workflow = True
         custom_type = (schema.get("metadata") or {}).get(CUSTOM_TYPE)
         if custom_type is not None:
             self.custom_types[custom_type.python_type] = custom_type
         if schema["type"] in ("set", "frozenset"):
             self._set_items.append(answer.get("items", {}))
+            self.needs_workflow |= any(each.get("root_model") for each in _core_parts(schema, {}))
         if not self._depth:
             # The references of recursive types can be resolved only at the end.
             self._check_disguises({each["ref"]: each for each in schema.get("definitions", ())})
@@ -452,6 +458,7 @@ def _has_hidden_rules(schema: Any, answer: Mapping[str, Any]) -> bool:
         or not all(_is_in_schema(function, schema["type"], answer) for function in functions)
         or _has_harmful_extras(metadata.get("pydantic_js_extra"))
         or callable(schema.get("discriminator"))
+        or bool(schema.get("default_factory_takes_data"))
         or (schema["type"] == "dict" and not _keys_are_text(schema.get("keys_schema")))
         # Whether a date is in the past depends on when you ask, so the workflow checks it last.
         or bool(schema.get("now_op"))

@@ -424,6 +424,8 @@ TemporalT = TypeVar("TemporalT", date, time, datetime)
 EXACT = "exact"
 """The form entry for the part of a value that a browser's input can't hold, such as microseconds."""
 
+_MAX_EXACT_CHARACTERS = 50
+
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _TIME = re.compile(r"([0-9]{2}:[0-9]{2})(:[0-9]{2})?(\.[0-9]{1,6})?")
 _ZONE = re.compile(r" ?(Z|[+-][0-9]{2}:[0-9]{2}(?::[0-9]{2})?)$", re.IGNORECASE)
@@ -492,7 +494,7 @@ class ClockType(FormatType):
 
     def field(self, context: FieldContext) -> FormField:
         exact = context.entries.one(nested_name(context.name, EXACT)) or ""
-        return replace(super().field(context), exact=exact)
+        return replace(super().field(context), exact=exact[:_MAX_EXACT_CHARACTERS])
 
     def attributes(self) -> dict[str, str]:
         return {"type": self.input_type, "step": "any"}

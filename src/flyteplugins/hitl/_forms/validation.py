@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from decimal import Decimal, InvalidOperation
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import islice
 from typing import IO, Any, NoReturn, TypeAlias, TypeVar, cast
 
@@ -365,20 +365,26 @@ FLAGS = "x-regex-flags"
 """Keyword: the flags of a `pattern` in Python's dialect."""
 
 
+_MAX_MATCHED_CHARACTERS = 100_000
+"""Some patterns block all threads for a second to match this many."""
+
+
 def check_text(node: Node, text: str) -> None:
     """Checks the length of a text, and whether it matches the schema's pattern.
 
     Raises:
-        InvalidAnswer: Matching takes too long. Only patterns for Python's `re` can.
+        InvalidAnswer: Matching a pattern for Python's `re` takes too long.
+        BodyTooLarge: Matching other patterns does.
     """
-    shortest, longest = node.get("minLength", 0), node.get("maxLength", len(text))
+    shortest = node.get("minLength", 0)
+    longest = node.get("maxLength", _MAX_MATCHED_CHARACTERS if "pattern" in node else len(text))
     problems = []
     if len(text) < shortest:
         unit = "character" if shortest == 1 else "characters"
         problems.append(f"It must be at least {shortest:,} {unit} long; it has {len(text):,}.")
     if len(text) > longest:
         problems.append(too_long("The text", len(text), longest))
-    if "pattern" in node and not _matches(node, text):
+    elif "pattern" in node and not _matches(node, text):
         problems.append(f"It must match {node['pattern']}")
     if problems:
         raise InvalidValue(*problems)
@@ -393,7 +399,7 @@ def _matches(node: Node, text: str) -> bool:
     if flags is not None or node.get(ENGINE) == "python-re":
         with validation_budget() as validation:
             return validation.match(pattern, flags or 0, text)
-    return _is_valid(_pattern_validator(pattern), text)
+    return read_in_time(partial(_is_valid, _pattern_validator(pattern)), text)
 
 
 @lru_cache(maxsize=256)
