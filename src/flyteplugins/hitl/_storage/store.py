@@ -80,7 +80,7 @@ class Store:
     def __init__(self, backend: Backend) -> None:
         self.url = backend.url
         self.backend = backend
-        self._shortening = Slots(1)
+        self._parsing = Slots(2)
         self._is_checked = False
         self._written_at = -math.inf
 
@@ -154,7 +154,9 @@ class Store:
             return record if shorten is None else shorten(record)
 
         is_large = len(content) > LARGE_BYTES
-        async with self._shortening.acquire() if is_large and shorten else contextlib.nullcontext():
+        # One at a time, to limit memory. Shortening may be slow, so it has its own queue.
+        queue = "whole" if shorten is None else "shortened"
+        async with self._parsing.acquire(queue) if is_large else contextlib.nullcontext():
             record = await in_thread(parse) if is_large or shorten else parse()
         if not record.belongs_at(path):
             raise DamagedRecord(
