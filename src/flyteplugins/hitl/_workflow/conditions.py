@@ -245,6 +245,7 @@ class Conditions:
         task = asyncio.create_task(guarded())
         self._work.add(task)
         task.add_done_callback(self._work.discard)
+        task.add_done_callback(lambda _: work.close())  # If it was canceled before it started, Python would warn.
         return task
 
     async def _retry(self, call: Callable[[], Awaitable[T]]) -> T:
