@@ -332,3 +332,16 @@ async def test_a_disk_error_while_looking_for_a_folder_is_ignored(
     with monkeypatch.context() as patch:
         patch.setattr(os, "stat", stat)
         assert not await store.exists(PATH)
+
+
+async def test_an_object_can_be_confirmed_while_it_is_replaced(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store = Store.at(local_store)
+    await store.create(PATH, note())
+
+    def link(*_: object) -> None:
+        raise FileNotFoundError(errno.ENOENT, "Linux can't link to a file that has just lost its name")
+
+    monkeypatch.setattr(os, "link", link)
+    await store.backend.confirm(PATH)

@@ -119,7 +119,7 @@ class LocalFolder:
             _sync_path(file)
             # After a failed sync, a folder may count as clean. Another name in it gives the disk something to write.
             other_name = _temporary_name(file)
-            os.link(file, other_name)
+            other_name.touch(0o600)  # A link would fail if another writer is replacing the file.
             try:
                 self._sync_names(file.parent)
             finally:
