@@ -8,6 +8,7 @@ from collections import namedtuple
 from datetime import timedelta
 from decimal import Decimal
 from enum import Enum
+from types import SimpleNamespace
 from typing import Annotated, Any, Literal, NamedTuple
 from uuid import UUID
 
@@ -308,7 +309,7 @@ class Steps(BaseModel):
 
 class Branches(BaseModel):
     kind: Literal["steps"]
-    steps: list[Branches] | tuple[Branches]
+    steps: list[Branches] | list[Any]
 
 
 @pytest.mark.parametrize("model", [Steps, Branches])
@@ -333,3 +334,21 @@ def test_a_text_that_is_too_long_is_not_matched_against_a_pattern(is_key: bool) 
     text = "x" * 200_000
     errors = str(AnswerForm(dict[digits, int] if is_key else digits).errors({text: 1} if is_key else text))
     assert ("Shorten it" in errors, "must match" in errors) == (True, False)
+
+
+class Fork(BaseModel):
+    parts: list[Fork] | tuple[Fork] | None = None
+
+
+def test_a_union_of_recursive_lists_is_not_supported() -> None:
+    with pytest.raises(UnsupportedType, match="several recursive lists"):
+        AnswerForm(Fork)
+
+
+def test_other_threads_get_time_after_a_slow_match(monkeypatch: pytest.MonkeyPatch) -> None:
+    form = AnswerForm(Annotated[str, Field(pattern="^a$")]).form
+    pauses: list[float] = []
+    monkeypatch.setattr(
+        validation, "time", SimpleNamespace(thread_time=itertools.count().__next__, sleep=pauses.append)
+    )
+    assert (form.parse_json("a"), len(pauses)) == ("a", 1)

@@ -603,7 +603,8 @@ class UnionType(FieldType):
 
     def _first_match(self, value: object) -> JsonValue:
         """Parses a value as the first type that keeps it unchanged, or else as the first that accepts it."""
-        if isinstance(value, (list, dict)) and sum(_may_be(child, value) for child in self.variants.values()) > 1:
+        is_nested = self.node.is_recursive and isinstance(value, (list, dict))
+        if is_nested and sum(_may_be(child, as_json(value)) for child in self.variants.values()) > 1:
             count_values(count_parts(value))  # `_key_of` will parse it again whenever the answer is used.
         readings: list[JsonValue] = []
         for child in self.variants.values():

@@ -185,6 +185,7 @@ class AnswerSchema(GenerateJsonSchema):
             self._check_disguises({each["ref"]: each for each in schema.get("definitions", ())})
             for union in self._unions:
                 _check_union([self.resolve_ref_schema(each) for each in union.get("anyOf", ())])
+                self._check_recursion(union)
                 # Pydantic also tries to read the other types as durations, and gives up if one is too long.
                 self.needs_workflow |= any(each.get("format") == "duration" for each in self._parts(union, set()))
             for part in self._parts(answer, set()):
@@ -214,6 +215,22 @@ class AnswerSchema(GenerateJsonSchema):
         if members := schema.get("anyOf") or schema.get("oneOf"):
             return [each for member in members for each in self._variants(member)]
         return [] if schema.get("type") == "null" else [schema]
+
+    def _check_recursion(self, union: Schema) -> None:
+        """Pydantic tries each list of a union. If several are recursive, its work doubles with each level."""
+        lists = [each for each in self._variants(union) if each.get("type") == "array"]
+        members = self._variants(union)
+        if (
+            sum(
+                any("anyOf" in part and self._variants(part) == members for part in self._parts(each, set()))
+                for each in lists
+            )
+            > 1
+        ):
+            raise UnsupportedType(
+                "A union of several recursive lists takes too long to validate. Use one list, such as "
+                '`list[Annotated[A | B, Field(discriminator="kind")]]`.'
+            )
 
     def _check_disguises(self, definitions: Mapping[str, Schema]) -> None:
         """Checks that the JSON Schema shows every file and secret that an answer can reach."""

@@ -366,7 +366,9 @@ FLAGS = "x-regex-flags"
 
 
 _MAX_MATCHED_CHARACTERS = 100_000
-"""Some patterns block all threads for a second to match this many."""
+"""Some patterns take a second for a text of this length."""
+
+_SLOW_MATCH_SECONDS = 0.005
 
 
 def check_text(node: Node, text: str) -> None:
@@ -374,7 +376,7 @@ def check_text(node: Node, text: str) -> None:
 
     Raises:
         InvalidAnswer: Matching a pattern for Python's `re` takes too long.
-        BodyTooLarge: Matching other patterns does.
+        BodyTooLarge: Matching other patterns takes too long.
     """
     shortest = node.get("minLength", 0)
     longest = node.get("maxLength", _MAX_MATCHED_CHARACTERS if "pattern" in node else len(text))
@@ -399,7 +401,11 @@ def _matches(node: Node, text: str) -> bool:
     if flags is not None or node.get(ENGINE) == "python-re":
         with validation_budget() as validation:
             return validation.match(pattern, flags or 0, text)
-    return read_in_time(partial(_is_valid, _pattern_validator(pattern)), text)
+    validator, began = _pattern_validator(pattern), time.thread_time()
+    is_match = read_in_time(partial(_is_valid, validator), text)
+    if (seconds := time.thread_time() - began) > _SLOW_MATCH_SECONDS:
+        time.sleep(seconds)  # Matching blocks all other threads, so let them catch up.
+    return is_match
 
 
 @lru_cache(maxsize=256)
