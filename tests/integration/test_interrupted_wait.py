@@ -251,3 +251,23 @@ async def test_a_restart_does_not_read_all_questions_again_if_one_read_is_refuse
     with entered(task_context(tmp_path)):
         await hitl.new_event.aio("deploy", bool)
     assert sum("prefix=" in path and "requests" in path for _, path in proxy.requests[seen:]) == 1
+
+
+async def test_a_restart_finds_the_result_of_a_call_that_the_agent_retried(proxy: FaultProxy, tmp_path: Path) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False)
+    async def pay(amount: int) -> None:
+        paid.append(amount)
+
+    with entered(task_context(tmp_path)):
+        proxy.fail(matching("PUT", "/start"), Fault.hang(60))
+        paying = asyncio.create_task(pay(5))
+        await until_written(proxy, "/start")
+        paying.cancel()
+        await asyncio.wait([paying])
+        await pay(5)
+    with entered(task_context(tmp_path)):
+        await pay(5)
+
+    assert paid == [5]

@@ -77,6 +77,12 @@ class Attempt:
             self._counts[what] += 1
             return self._counts[what]
 
+    def undo_count(self, number: int, *what: str) -> None:
+        """Makes `count` return `number` again, unless it has returned a later one."""
+        with self._lock:
+            if self._counts[what] == number:
+                self._counts[what] -= 1
+
 
 _script_attempt = Attempt()
 

@@ -66,6 +66,14 @@ class ToolCall:
 
     async def start(self) -> inspect.BoundArguments | None:
         """Returns the arguments to run the tool with, or `None` if it must not run."""
+        try:
+            return await self._start()
+        except (asyncio.CancelledError, StoreError):
+            # The caller's retry takes this call's place. Otherwise, a restart wouldn't find its result.
+            self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
+            raise
+
+    async def _start(self) -> inspect.BoundArguments | None:
         for name, value in self._proposed.items():
             self._proposed[name] = await in_daemon_thread(self._parameters.coerce, name, value)
         self._bound.arguments.update(self._proposed)
