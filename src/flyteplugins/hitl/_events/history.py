@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 from .._core.concurrency import Once, gather_limited
 from .._core.types import Channel
-from .._storage.records import Request, Response, path_by_origin
+from .._storage.records import LARGE_BYTES, Request, Response, path_by_origin
 from .._storage.store import Store
 from ..errors import DamagedRecord, StoreUnavailable
 
@@ -50,8 +50,10 @@ async def list_requests(store: Store, origin_id: str | None = None) -> list[Requ
         return request if request is not None and request_path(request.request_id) == path else None
 
     folder = _FOLDER if origin_id is None else f"{_FOLDER}/{origin_id}"
-    paths = [path async for path in store.paths(folder)]
-    found = await gather_limited(map(read, paths), _READS_AT_ONCE)
+    sizes = {entry["path"]: entry["size"] async for entry in store.backend.list_objects(folder)}
+    found = await gather_limited((read(path) for path in sizes if sizes[path] <= LARGE_BYTES), _READS_AT_ONCE)
+    # On a slow connection, many large reads at once would all time out.
+    found += await gather_limited((read(path) for path in sizes if sizes[path] > LARGE_BYTES), 2)
     requests = [request for request in found if request is not None]
     return sorted(requests, key=lambda request: (request.created_at, request.request_id))
 

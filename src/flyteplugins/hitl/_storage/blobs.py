@@ -29,6 +29,10 @@ _write_slots = Slots(4)
 _attachment_slots = Slots(16)
 """Limits the attachments that are stored at a time. They may take minutes, so they don't use `store_slot`."""
 
+_LARGE_BYTES = 2 * 1024 * 1024
+_large_attachment_slots = Slots(2)
+"""On a slow connection, more would all time out."""
+
 
 class ChangedWhileRead(Exception):
     """The file changed between hashing and sending it."""
@@ -175,7 +179,7 @@ class Blobs:
             ChangedWhileRead: Something writes to the file.
         """
         digest, size = await in_thread(_measure, content, is_slow=True)
-        async with _attachment_slots.acquire():
+        async with (_large_attachment_slots if size > _LARGE_BYTES else _attachment_slots).acquire():
             await self._objects.put(_path(digest), _verified_chunks(content, digest), size)
         return digest, size
 

@@ -51,7 +51,6 @@ _CLIENT_OPTIONS: dict[str, Any] = {"timeout": "5s", "connect_timeout": "3s"}
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
 # For large objects. We can't send their parts again, so obstore has to be patient.
-_BULK_BYTES = 64 * 1024
 _BULK_OPTIONS: dict[str, Any] = {"timeout": "60s", "connect_timeout": "3s"}
 _BULK_RETRY_CONFIG: RetryConfig = {
     "max_retries": 10,
@@ -146,8 +145,7 @@ class Backend:
         """
         write: Callable[[], Awaitable[object]]
         if self.folder is None:
-            store = self.bulk if len(content) > _BULK_BYTES else self.store
-            write = partial(obstore.put_async, store, path, content, mode=mode)
+            write = partial(obstore.put_async, self.store, path, content, mode=mode)
         else:
             write_file = partial(
                 self.folder.write, path, (content,), overwrite=mode == "overwrite", is_durable=is_durable
