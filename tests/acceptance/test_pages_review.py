@@ -165,6 +165,27 @@ def test_an_unsaved_decision_never_overwrites_a_correction_in_another_window(app
         expect(first.get_by_role("button", name="Item 1 Reject")).to_be_visible()
 
 
+def test_reloads_during_an_outage_do_not_multiply_unsaved_decisions(app: LocalApp, browser: Browser) -> None:
+    request = app.review(texts(3))
+    queues = "Object.keys(localStorage).filter(name => name.startsWith('hitl-review:'))"
+    with browser.new_context() as context:
+        page = context.new_page()
+        app.open(page, request)
+        ready(page)
+        page.route("**/review/progress*", lambda route: route.fulfill(status=503))
+        page.keyboard.press("y")
+        heading(page, 2, 3)
+        for _ in range(2):
+            page.reload()
+        assert set(page.evaluate(f"{queues}.map(name => JSON.parse(localStorage[name]).length)")) == {1}
+
+        page.unroute("**/review/progress*")
+        page.reload()
+        all_kept(page)
+        assert app.decisions(request) == {0: True}
+        assert page.evaluate(queues) == []
+
+
 def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: Page) -> None:
     request = app.review(texts(3))
     app.open(page, request)

@@ -161,12 +161,17 @@ class ReviewQueue {
     }
   }
 
-  // Takes over the unsaved decisions of other tabs, because those may be closed.
+  // The batches in the browser's storage, by the name of their tab.
+  get stored() {
+    const names = Object.keys(localStorage).filter((name) => name.startsWith(this.prefix));
+    return new Map(names.map((name) => [name, JSON.parse(localStorage.getItem(name))]));
+  }
+
+  // Takes over the unsaved decisions of other tabs, because those may be closed. Several tabs can have the same batch.
   takeOver() {
     try {
-      for (const name of Object.keys(localStorage).filter((each) => each.startsWith(this.prefix))) {
-        for (const batch of JSON.parse(localStorage.getItem(name))) this.left.push({ ...batch, from: name, mayBeSaved: true });
-      }
+      const byKey = new Map([...this.stored.values()].flat().map((batch) => [batch.key, batch]));
+      this.left = [...byKey.values()].map((batch) => ({ ...batch, mayBeSaved: true }));
     } catch {
       this.left = [];
     }
@@ -175,7 +180,11 @@ class ReviewQueue {
 
   forget(batch) {
     try {
-      if (batch.from && !this.left.some((each) => each.from === batch.from)) localStorage.removeItem(batch.from);
+      for (const [name, batches] of this.stored) {
+        const rest = batches.filter(({ key }) => key !== batch.key);
+        if (this.isClosed || !rest.length) localStorage.removeItem(name);
+        else if (rest.length < batches.length) localStorage.setItem(name, JSON.stringify(rest));
+      }
     } catch {
       // Storage is turned off.
     }
