@@ -307,6 +307,9 @@ def _by_label(options: Any) -> dict[str, Any]:
         by_label = dict(options)
     elif isinstance(options, Sequence) and not isinstance(options, str):
         by_label = {_label(option): option for option in options}
+        if len(by_label) != len(options) and any(" at 0x" in str(option) for option in options):
+            # Labels leave out memory addresses, which may be all that tells the options apart.
+            by_label = {f"{_label(option)} ({number})": option for number, option in enumerate(options, 1)}
         if len(by_label) != len(options):
             raise InvalidParameter("`options` has two options with the same label. Pass a dict from label to value.")
     else:

@@ -401,7 +401,7 @@ def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
         if column.dtype == object:
             frame.isetitem(number, _stable_cells(column).set_axis(frame.index))
     if frame.index.dtype == object and frame.index.nlevels == 1:
-        frame.index = _stable_cells(frame.index)
+        frame.index = _stable_cells(frame.index.get_level_values(0))
     source = _write_csv(partial(frame.to_csv, index=has_index, encoding="utf-8", lineterminator="\n"), workspace)
     head = frame.head(limit)
     if has_index:

@@ -10,16 +10,24 @@ import dataclasses
 import re
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from pydantic import BaseModel
 
-_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+(?=[>;,])")
+_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+(?=>|; to |; dead>|, file )")
+_SCALARS = frozenset({str, int, float, bool, type(None)})
 
 
 def stable_text(value: object) -> str:
     """Works like `str`, but sorts sets and leaves out memory addresses."""
-    return str(value) if isinstance(value, str) else _ADDRESS.sub("", str(with_sorted_sets(value)))
+    text = str(value)
+    if isinstance(value, str):
+        return text
+    if "{" in text:
+        with suppress(RecursionError):  # A set whose members refer back to it has no order.
+            text = str(_sort_sets(value, {}, as_text=True))
+    return _ADDRESS.sub("", text)
 
 
 def in_order(values: Iterable[Any]) -> Iterable[Any]:
@@ -29,7 +37,7 @@ def in_order(values: Iterable[Any]) -> Iterable[Any]:
 
 def _sort_key(value: object) -> tuple[bool, Any]:
     is_number = isinstance(value, (int, float)) and value == value  # NaN can't be sorted.
-    return not is_number, value if is_number else stable_text([value])
+    return not is_number, value if is_number else _ADDRESS.sub("", repr(_sort_sets(value, {}, as_text=True)))
 
 
 class _Sorted:
@@ -50,17 +58,41 @@ class _SortedFrozenset(_Sorted, frozenset[Any]):
     pass
 
 
-def with_sorted_sets(value: Any, parents: tuple[int, ...] = ()) -> Any:
-    """Returns a value whose sets iterate in order, for display. Copies only the parts that contain a set."""
-    if isinstance(value, (str, int, float, _Sorted)) or id(value) in parents:
+def with_sorted_sets(value: Any) -> Any:
+    """Returns a value whose sets iterate in order, to write as JSON. Copies only the parts that contain a set."""
+    try:
+        return _sort_sets(value, {}, as_text=False)
+    except RecursionError:  # The author's serializer may leave out the deep part.
         return value
-    parents = (*parents, id(value))
+
+
+def _sort_sets(value: Any, seen: dict[int, tuple[Any, Any]], *, as_text: bool) -> Any:
+    if id(value) in seen:
+        return seen[id(value)][1]
+    if type(value) in _SCALARS or (as_text and _is_collection_with_own_text(value)):
+        return value
+    seen[id(value)] = value, value  # Holding the original keeps its ID from being reused.
     if isinstance(value, (set, frozenset)) and value:
         kind = _SortedSet if isinstance(value, set) else _SortedFrozenset
-        return kind(with_sorted_sets(part, parents) for part in value)
-    changed = {key: new for key, part in _parts(value) if (new := with_sorted_sets(part, parents)) is not part}
-    if not changed:
-        return value
+        seen[id(value)] = value, kind(_sort_sets(part, seen, as_text=as_text) for part in value)
+    elif changed := {
+        key: new
+        for key, part in _shown_parts(value, as_text=as_text)
+        if type(part) not in _SCALARS and (new := _sort_sets(part, seen, as_text=as_text)) is not part
+    }:
+        seen[id(value)] = value, _copy_with(value, changed)
+    return seen[id(value)][1]
+
+
+def _is_collection_with_own_text(value: object) -> bool:
+    """Whether a plain copy could show what the author's class hides. Built-in methods have no module."""
+    return isinstance(value, (dict, list, tuple, deque, set, frozenset)) and any(
+        getattr(method, "__module__", None) not in (None, "collections", __name__)
+        for method in (type(value).__str__, type(value).__repr__)
+    )
+
+
+def _copy_with(value: Any, changed: dict[Any, Any]) -> Any:
     if isinstance(value, BaseModel):
         return value.model_copy(update=changed)
     if isinstance(value, tuple):
@@ -75,18 +107,26 @@ def with_sorted_sets(value: Any, parents: tuple[int, ...] = ()) -> Any:
     return value
 
 
-def has_iterator(value: Any, parents: tuple[int, ...] = ()) -> bool:
-    """Whether a part of a value would be empty when it's read a second time."""
-    parts = () if id(value) in parents else _parts(value)
-    return isinstance(value, Iterator) or any(has_iterator(part, (*parents, id(value))) for _, part in parts)
+def has_iterator(value: Any) -> bool:
+    """Whether a part of a value would be empty when it's written as JSON a second time."""
+    seen, stack = {}, [value]
+    while stack:
+        if id(value := stack.pop()) not in seen:
+            seen[id(value)] = value
+            stack += [part for _, part in _shown_parts(value, as_text=False) if type(part) not in _SCALARS]
+    return any(issubclass(kind, Iterator) for kind in set(map(type, seen.values())))
 
 
-def _parts(value: Any) -> Iterable[tuple[Any, Any]]:
+def _shown_parts(value: Any, *, as_text: bool) -> Iterable[tuple[Any, Any]]:
     if isinstance(value, dict):
         return value.items()
     if isinstance(value, (list, tuple, deque)):
         return enumerate(value)
+    kind = type(value)
+    declared = kind.model_fields if isinstance(value, BaseModel) else getattr(kind, "__pydantic_fields__", {})
+    hidden = {name for name, field in declared.items() if (not field.repr if as_text else field.exclude)}
     if isinstance(value, BaseModel):
-        return BaseModel.__iter__(value)
-    fields = dataclasses.fields(value) if dataclasses.is_dataclass(type(value)) else ()
-    return ((each.name, getattr(value, each.name, None)) for each in fields)
+        return ((name, part) for name, part in BaseModel.__iter__(value) if name not in hidden)
+    fields = dataclasses.fields(value) if dataclasses.is_dataclass(kind) else ()
+    names = (field.name for field in fields if field.repr or not as_text)
+    return ((name, getattr(value, name, None)) for name in names if name not in hidden)
