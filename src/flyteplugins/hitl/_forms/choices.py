@@ -604,7 +604,7 @@ class UnionType(FieldType):
     def _first_match(self, value: object) -> JsonValue:
         """Parses a value as the first type that keeps it unchanged, or else as the first that accepts it."""
         is_nested = self.node.is_recursive and isinstance(value, (list, dict))
-        if is_nested and sum(_may_be(child, as_json(value)) for child in self.variants.values()) > 1:
+        if is_nested and sum(_may_be(child, value) for child in self.variants.values()) > 1:
             count_values(count_parts(value))  # `_key_of` will parse it again whenever the answer is used.
         readings: list[JsonValue] = []
         for child in self.variants.values():
@@ -628,7 +628,7 @@ def _options(field_type: FieldType) -> Sequence[JsonValue]:
     return [node["const"]] if "const" in node else list(node.get("enum", ()))
 
 
-def _may_be(field_type: FieldType, value: JsonValue) -> bool:
+def _may_be(field_type: FieldType, value: object) -> bool:
     """Rules out a type without parsing the value."""
     node = field_type.node
     if options := _options(field_type):

@@ -134,7 +134,8 @@ class PageBudget:
         texts = (shown.label, shown.description, shown.hint, shown.text[:100_000], *shown.attributes.values())
         characters = sum(map(len, texts)) + sum(len(each.key) + len(each.label) for each in shown.choices)
         added = sum(len(each.added) for each in shown.rows) + len(shown.added)
-        self._fields_left -= max(1 + len(shown.choices) / 10, characters / 400, added / 25)
+        choices = len(shown.choices) / (4 if shown.kind == "choices" else 10)  # Checkboxes are longer than options.
+        self._fields_left -= max(1 + choices, characters / 400, added / 25)
         self._fields_left -= (len(shown.name) + len(shown.path)) / 100
         # Rows of a map that have the same key also repeat each other's errors.
         self._fields_left -= sum(1 + len(each) / 100 for each in shown.errors)
