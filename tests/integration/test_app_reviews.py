@@ -11,6 +11,7 @@ import httpx
 import pytest
 from pydantic import AfterValidator, BaseModel
 
+import flyteplugins.hitl as hitl
 from tests.support.pages import parse_page
 from tests.support.sites import Question, Site, snapshot
 
@@ -334,3 +335,12 @@ def test_a_review_whose_reply_was_lost_gets_a_new_key(site: Site) -> None:
 
     assert again.status_code == 422
     assert "used-key" not in again.text
+
+
+def test_the_browser_does_not_require_the_fields_of_other_types_in_a_union(site: Site) -> None:
+    assert " novalidate" in site.client.get(site.review(["a"], int | list[int]).form_url).text
+
+
+def test_an_approval_cannot_be_a_decision(site: Site) -> None:
+    with pytest.raises(hitl.errors.InvalidParameter, match="Pass `bool`"):
+        site.review(["a"], hitl.Approval)

@@ -532,6 +532,10 @@ def _check_decision(decision: AnswerSpec[Any], allow_partial: bool) -> None:
             f"`data_type={decision.name}` contains a secret, but the progress of a review is stored as plain text. Ask "
             "for secrets with `new_event`."
         )
+    if decision.form().kind == "approval":
+        raise InvalidParameter(
+            "Reviews don't support `data_type=Approval`. Pass `bool`, or a dataclass with a decision and a reason."
+        )
     if decision.form().takes_files:
         raise InvalidParameter(
             f"`data_type={decision.name}` contains a file, which reviews don't support. Ask for files with `new_event`."
