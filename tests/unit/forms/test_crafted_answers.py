@@ -352,3 +352,11 @@ def test_other_threads_get_time_after_a_slow_match(monkeypatch: pytest.MonkeyPat
         validation, "time", SimpleNamespace(thread_time=itertools.count().__next__, sleep=pauses.append)
     )
     assert (form.parse_json("a"), len(pauses)) == ("a", 1)
+
+
+def test_values_count_for_each_level_that_would_parse_them_again() -> None:
+    value: Any = {"kind": "steps", "steps": [{"kind": "steps", "steps": []}] * 4_000}
+    for _ in range(28):
+        value = {"kind": "steps", "steps": [value]}
+    with pytest.raises(BodyTooLarge):
+        AnswerForm(Branches).form.parse_json(value)

@@ -603,7 +603,8 @@ class UnionType(FieldType):
 
     def _first_match(self, value: object) -> JsonValue:
         """Parses a value as the first type that keeps it unchanged, or else as the first that accepts it."""
-        is_nested = self.node.is_recursive and isinstance(value, (list, dict))
+        parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+        is_nested = any(isinstance(part, (list, dict)) for part in parts)
         if is_nested and sum(_may_be(child, value) for child in self.variants.values()) > 1:
             count_values(count_parts(value))  # `_key_of` will parse it again whenever the answer is used.
         readings: list[JsonValue] = []

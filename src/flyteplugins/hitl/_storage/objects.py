@@ -50,6 +50,8 @@ RETRY_PAUSES = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 _CLIENT_OPTIONS: dict[str, Any] = {"timeout": "5s", "connect_timeout": "3s"}
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
+_BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one try.
+
 # For large objects. We can't send their parts again, so obstore has to be patient.
 _BULK_OPTIONS: dict[str, Any] = {"timeout": "60s", "connect_timeout": "3s"}
 _BULK_RETRY_CONFIG: RetryConfig = {
@@ -145,7 +147,8 @@ class Backend:
         """
         write: Callable[[], Awaitable[object]]
         if self.folder is None:
-            write = partial(obstore.put_async, self.store, path, content, mode=mode)
+            store = self.bulk if len(content) > _BULK_BYTES else self.store
+            write = partial(obstore.put_async, store, path, content, mode=mode)
         else:
             write_file = partial(
                 self.folder.write, path, (content,), overwrite=mode == "overwrite", is_durable=is_durable
