@@ -8,7 +8,7 @@ from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from functools import cached_property
-from typing import Any, Literal, NamedTuple, cast
+from typing import Annotated, Any, Literal, NamedTuple, cast
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -23,6 +23,7 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 from pydantic import (
     AliasChoices,
+    AwareDatetime,
     BaseModel,
     ConfigDict,
     Field,
@@ -459,3 +460,56 @@ def nested(levels: int) -> Nested:
 def test_error_for_a_value_that_is_too_large_for_the_form(data_type: Any, value: Any, reason: str) -> None:
     with pytest.raises(InvalidParameter, match=rf"The form can't send `initial` back\. .*{reason}"):
         ask(data_type, value)
+
+
+NAIVE = datetime(2026, 1, 1, 9)  # noqa: DTZ001
+AWARE = NAIVE.replace(tzinfo=timezone.utc)
+
+
+class Alarm(BaseModel):
+    kind: Literal["alarm"] = "alarm"
+    at: datetime = Field(ge=AWARE)
+
+
+class Launch(BaseModel):
+    kind: Literal["launch"] = "launch"
+    at: AwareDatetime
+
+
+class Meeting(BaseModel):
+    kind: Literal["meeting"] = "meeting"
+    at: datetime
+
+
+def test_a_naive_value_does_not_change_a_field_that_requires_a_time_zone() -> None:
+    with pytest.raises(InvalidParameter, match="has no time zone"):
+        ask(Launch, {"at": NAIVE})
+
+
+def test_a_naive_value_does_not_change_the_other_types_of_a_union() -> None:
+    typed = {"value.type": "meeting", "value.meeting.at": "2026-01-01T09:00"}
+    answer = send_edited(Annotated[Alarm | Meeting, Field(discriminator="kind")], Alarm(at=NAIVE), typed)
+    assert answer == Meeting(at=AWARE)
+
+
+def test_keys_can_be_naive() -> None:
+    assert send_unchanged(dict[datetime, int], {NAIVE: 1}) == {NAIVE: 1}
+
+
+def test_a_review_keeps_naive_suggestions() -> None:
+    event = hitl.new_review(["a"], data_type=datetime, initial=[NAIVE], idempotency_key=uuid4().hex)
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": [NAIVE.isoformat()]}
+    httpx.post(event.api_url, json=body).raise_for_status()
+    assert (event.wait(), event.response().changes) == ([NAIVE], ())
+
+
+def test_one_field_cannot_have_both_naive_and_aware_values() -> None:
+    with pytest.raises(InvalidParameter, match="only takes one kind"):
+        ask(datetime, AWARE, on_timeout=NAIVE)
+    with pytest.raises(InvalidParameter, match="only takes one kind"):
+        hitl.new_review(["a", "b"], data_type=datetime, initial=[AWARE, NAIVE])
+
+
+def test_a_value_with_too_many_control_characters_is_rejected_before_anyone_edits_it() -> None:
+    with pytest.raises(InvalidParameter, match="control characters"):
+        ask(list[str], ["\x1b" * 60_000] * 2)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import itertools
 import re
+import subprocess
 from collections import namedtuple
 from datetime import timedelta
 from decimal import Decimal
 from enum import Enum
 from types import SimpleNamespace
 from typing import Annotated, Any, Literal, NamedTuple
+from unittest.mock import patch
 from uuid import UUID
 
 import pytest
@@ -168,6 +170,7 @@ def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: ob
         (create_model("Strict", __config__={"strict": True}, url=(AnyUrl, ...)), {"url": "https://a.b/a|b"}),
         (Annotated[AnyUrl, Field(strict=True)], "https://a.b/a|b"),
         (set[RootModel[str]], ["a"]),
+        (frozenset[set[int]], [[1]]),
         (Annotated[int | Literal["auto"], Field(gt=0)], "auto"),
     ],
 )
@@ -360,3 +363,37 @@ def test_values_count_for_each_level_that_would_parse_them_again() -> None:
         value = {"kind": "steps", "steps": [value]}
     with pytest.raises(BodyTooLarge):
         AnswerForm(Branches).form.parse_json(value)
+
+
+class AllOf(BaseModel):
+    every: list[Rule]
+
+
+class AnyOf(BaseModel):
+    some: list[Rule]
+
+
+Rule = Annotated[Annotated[AllOf, Tag("every")] | Annotated[AnyOf, Tag("some")], Discriminator(min)]
+
+
+def test_recursive_models_need_a_field_as_their_discriminator() -> None:
+    with pytest.raises(UnsupportedType, match="several recursive models"):
+        AnswerForm(Rule)
+
+
+WORD = Annotated[str, Field(pattern=re.compile("^[a-z]+$"))]
+
+
+@pytest.mark.parametrize("method", ["parse_initial", "format", "fill", "mask_secrets"])
+def test_patterns_do_not_start_a_process_for_each_value(method: str) -> None:
+    form = AnswerForm(tuple[list[WORD] | list[int], SecretStr]).form
+    with patch("subprocess.Popen", wraps=subprocess.Popen) as started:
+        getattr(form, method)([["a", "b", "c"], "secret"])
+    assert started.call_count <= 1
+
+
+def test_an_answer_is_still_shown_without_secrets_if_its_budget_is_used_up() -> None:
+    form = AnswerForm(list[str] | list[SecretStr]).form
+    with validation.validation_budget():
+        validation.count_values(validation.MAX_CHANGE_PARTS - 1)
+        assert "hunter2" not in form.text(["hunter2"])

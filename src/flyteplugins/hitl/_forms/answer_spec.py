@@ -25,7 +25,8 @@ from ..errors import InvalidParameter
 from .choices import ChoiceType
 from .containers import key_text
 from .form import Form, Rows, matching_rows
-from .python_types import Fields, as_python, schema_of, tidy_defaults, to_pydantic_type, type_name, with_naive_datetimes
+from .naive_datetimes import with_naive_datetimes
+from .python_types import Fields, as_python, schema_of, tidy_defaults, to_pydantic_type, type_name
 from .stable import in_order, with_sorted_sets
 from .validation import (
     ROOT,
@@ -206,7 +207,8 @@ class PydanticSpec(AnswerSpec[T]):
             if parameter == "on_timeout" or not self._is_partial(original):
                 self._adapter.validate_python(original, strict=True)
             given = self._editor.to_json(original)
-            answer = replace(self, schema=with_naive_datetimes(self.schema, given))
+            initial = None if self.initial is None else self.initial.json
+            answer = replace(self, schema=with_naive_datetimes(self.schema, given, initial))
             return answer, original, answer.form().parse_initial(given)
         except ValidationError as error:
             problem = _problems(error)[0]

@@ -13,6 +13,7 @@ from pydantic import JsonValue
 
 from .._core.types import KIND, LABELS, REASON_TO
 from .._text import quoted
+from ..errors import BodyTooLarge, InvalidAnswer
 from .containers import GIVEN, ObjectType, OneFieldType, as_json, as_object, items_of, members_of, optional_field
 from .field_type import (
     Choice,
@@ -588,10 +589,11 @@ class UnionType(FieldType):
             return next((key for key in (str(tag), json.dumps(tag)) if key in self.variants), None)
         keys = [key for key, child in self.variants.items() if _may_be(child, value)]
         if not self._may_have_secrets:
-            keys = [key for key in keys if any(is_same(each, value) for each in _options(self.variants[key]))] or keys
+            keys = [key for key in keys if _has_option(self.variants[key], value)] or keys
         if len(keys) > 1:  # Only parse if needed, since each level of nesting does it again.
-            # An encrypted secret may exceed the limits of its type, so that nothing accepts it.
-            keys = [key for key in keys if _parses_as_itself(self.variants[key], value)] or keys
+            with contextlib.suppress(BodyTooLarge, InvalidAnswer):  # The budget is used up, so guess.
+                # An encrypted secret may exceed the limits of its type, so that nothing accepts it.
+                keys = [key for key in keys if _parses_as_itself(self.variants[key], value)] or keys
         if len(keys) > 1 and self._may_have_secrets:  # Treat a value that could be a secret as one.
             keys.sort(key=lambda key: not self.variants[key].has_secret(value))
         return keys[0] if keys else None
@@ -624,16 +626,17 @@ def _is_null(schema: Mapping[str, object]) -> bool:
     return schema.get("type") == "null"
 
 
-def _options(field_type: FieldType) -> Sequence[JsonValue]:
-    node = field_type.node
-    return [node["const"]] if "const" in node else list(node.get("enum", ()))
+def _has_option(field_type: FieldType, value: object) -> bool:
+    if isinstance(field_type, ChoiceType):
+        return field_type.option_for(value) is not None
+    return "const" in field_type.node and is_same(field_type.node["const"], value)
 
 
 def _may_be(field_type: FieldType, value: object) -> bool:
     """Rules out a type without parsing the value."""
     node = field_type.node
-    if options := _options(field_type):
-        return value in options
+    if "const" in node or node.get("enum"):
+        return _has_option(field_type, value)
     json_type = "object" if "discriminator" in node else node.get("type")
     return KIND in node or not isinstance(json_type, str) or json_type in _JSON_TYPES[type(value)]
 

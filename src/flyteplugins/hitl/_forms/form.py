@@ -150,7 +150,10 @@ _SUMMARY_VALUES = 500
 
 
 class Form:
-    """Reads, fills in and shows the answer to one question, given its stored JSON Schema."""
+    """Reads, fills in and shows the answer to one question, given its stored JSON Schema.
+
+    Methods for stored values need a budget too, because a union parses a value again to find its type.
+    """
 
     def __init__(self, schema: Mapping[str, Any]) -> None:
         self._schema = schema
@@ -206,8 +209,7 @@ class Form:
         """Reads a submitted form. It must have exactly the fields of this form."""
         if any(name.count(".") > MAX_NAME_STEPS for name, _ in entries):
             raise InvalidValue(_TOO_DEEP)
-        if sum(map("".join(text for _, text in entries).count, _CONTROL_CHARACTERS)) > _MAX_CONTROL_CHARACTERS:
-            raise InvalidValue(f"The answer has more than {_MAX_CONTROL_CHARACTERS:,} control characters. Remove them.")
+        _check_control_characters(entries)
         # A copy, because entries track which names were read.
         entries = FormEntries(entries)
         try:
@@ -254,6 +256,7 @@ class Form:
         """Returns the entries of an untouched form: the defaults."""
         return FormEntries(self._type.blank(ROOT))
 
+    @validation_budget()
     def fill(self, value: JsonValue) -> FormEntries:
         """Returns the entries for a value: the inverse of `parse_form`."""
         return FormEntries(self._type.entries(value, ROOT))
@@ -310,6 +313,7 @@ class Form:
             return entries.without_row(name, row)
         return entries.with_row_moved(name, row, -1 if verb == "up" else 1)
 
+    @validation_budget()
     def format(self, value: JsonValue) -> FormattedValue:
         return self._type.format(value)
 
@@ -336,6 +340,7 @@ class Form:
     def mask_secrets(self, value: JsonValue) -> JsonValue:
         return self.transform(value, {"secret": lambda secret: HIDDEN}) if self.takes_secrets else value
 
+    @validation_budget()
     def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
         """Replaces the parts of a value that have certain field types."""
         return self._type.transform(value, changes)
@@ -374,6 +379,11 @@ def first_values(value: JsonValue, budget: Iterator[int]) -> JsonValue:
     return value
 
 
+def _check_control_characters(entries: FormEntries) -> None:
+    if sum(map("".join(text for _, text in entries).count, _CONTROL_CHARACTERS)) > _MAX_CONTROL_CHARACTERS:
+        raise InvalidValue(f"The answer has more than {_MAX_CONTROL_CHARACTERS:,} control characters. Remove them.")
+
+
 def _validate_paths(value: JsonValue) -> JsonValue:
     if long_path_bytes(_validate_depth(value)) > MAX_PATH_BYTES:
         raise InvalidValue("The answer has too many values under long names. Use shorter names.")
@@ -407,6 +417,7 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
     if count_parts(value) > MAX_PARTS:
         raise InvalidValue(f"It has too many values. The limit is {MAX_PARTS:,}.")
     _validate_paths(value)
+    _check_control_characters(entries)
     try:
         form.field(entries)
     except BodyTooLarge:

@@ -13,7 +13,6 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
@@ -31,6 +30,7 @@ from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, MAX_BYTES, MEDIA_TYPE
 from .._text import first_line
 from ..errors import UnsupportedType
 from .field_type import field_type_of
+from .naive_datetimes import AWARE
 from .scalars import SCHEMES, SECRET_FORMAT, iso_duration
 from .stable import in_order, with_sorted_sets
 from .validation import CASE, ENGINE, FLAGS, STRIP, InvalidValue, Node, Schema, subschemas
@@ -179,7 +179,8 @@ class AnswerSchema(GenerateJsonSchema):
             self.custom_types[custom_type.python_type] = custom_type
         if schema["type"] in ("set", "frozenset"):
             self._set_items.append(answer.get("items", {}))
-            self.needs_workflow |= any(each.get("root_model") for each in _core_parts(schema, {}))
+            inner = _core_parts(schema.get("items_schema"), {})
+            self.needs_workflow |= any(each.get("root_model") or each["type"] == "set" for each in inner)
         if not self._depth:
             # The references of recursive types can be resolved only at the end.
             self._check_disguises({each["ref"]: each for each in schema.get("definitions", ())})
@@ -217,19 +218,22 @@ class AnswerSchema(GenerateJsonSchema):
         return [] if schema.get("type") == "null" else [schema]
 
     def _check_recursion(self, union: Schema) -> None:
-        """Pydantic tries each list of a union. If several are recursive, its work doubles with each level."""
-        lists = [each for each in self._variants(union) if each.get("type") == "array"]
+        """Without a tag, each type is tried. If several contain the union again, the work doubles with each level."""
         members = self._variants(union)
-        if (
-            sum(
-                any("anyOf" in part and self._variants(part) == members for part in self._parts(each, set()))
-                for each in lists
-            )
-            > 1
-        ):
+        recursive = Counter(
+            str(each.get("type"))
+            for each in members
+            if any(self._variants(part) == members for part in self._parts(each, set()))
+        )
+        if recursive["array"] > 1:
             raise UnsupportedType(
                 "A union of several recursive lists takes too long to validate. Use one list, such as "
                 '`list[Annotated[A | B, Field(discriminator="kind")]]`.'
+            )
+        if recursive["object"] > 1:
+            raise UnsupportedType(
+                "A union of several recursive models takes too long to validate without a tag. Give each a field such "
+                'as `kind: Literal["..."]`, and write `Annotated[A | B, Field(discriminator="kind")]`.'
             )
 
     def _check_disguises(self, definitions: Mapping[str, Schema]) -> None:
@@ -302,6 +306,8 @@ class AnswerSchema(GenerateJsonSchema):
         answer = super().datetime_schema(schema)
         if schema.get("tz_constraint") == "naive":
             answer["format"] = "naive-date-time"
+        elif schema.get("tz_constraint") is not None:
+            answer[AWARE] = True
         return answer
 
     def timedelta_schema(self, schema: Any) -> Schema:
@@ -388,6 +394,12 @@ class AnswerSchema(GenerateJsonSchema):
     def union_schema(self, schema: Any) -> Schema:
         answer = super().union_schema(schema)
         self._unions.append(answer)
+        return answer
+
+    def tagged_union_schema(self, schema: Any) -> Schema:
+        answer = super().tagged_union_schema(schema)
+        if "discriminator" not in answer:  # The author's function picks the type, so the app has to try each.
+            self._unions.append(answer)
         return answer
 
     def field_is_present(self, field: Any) -> bool:
@@ -624,37 +636,6 @@ def type_name(annotation: Any) -> str:
         inner = ", ".join("..." if each is ... else type_name(each) for each in arguments)
         return f"{type_name(origin)}[{inner}]" if inner else type_name(origin)
     return getattr(annotation, "__name__", None) or repr(annotation)
-
-
-_NAIVE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]+)?")
-
-
-def with_naive_datetimes(schema: Any, value: JsonValue) -> Any:
-    """Returns the schema with `naive-date-time` wherever the value has a time without a zone.
-
-    Python uses `datetime` for both, and the author's value doesn't say which zone it is in.
-    """
-    changed = deepcopy(schema)
-    _mark_naive_datetimes(changed, changed.get("$defs", {}), value)
-    return changed
-
-
-def _mark_naive_datetimes(schema: Any, definitions: Any, value: JsonValue) -> None:
-    if not isinstance(schema, dict):
-        return
-    if "$ref" in schema:
-        _mark_naive_datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
-    if schema.get("format") == "date-time" and isinstance(value, str) and _NAIVE.fullmatch(value):
-        schema["format"] = "naive-date-time"
-    for variant in (*schema.get("anyOf", ()), *schema.get("oneOf", ()), *schema.get("allOf", ())):
-        _mark_naive_datetimes(variant, definitions, value)
-    if isinstance(value, dict):
-        members = schema.get("properties", {})
-        for name, each in value.items():
-            _mark_naive_datetimes(members.get(name, schema.get("additionalProperties")), definitions, each)
-    for number, each in enumerate(value if isinstance(value, list) else ()):
-        fixed = schema.get("prefixItems", ())
-        _mark_naive_datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)
 
 
 def to_pydantic_type(annotation: Any, within: frozenset[Any] = frozenset()) -> Any:

@@ -570,7 +570,7 @@ class NaiveDatetimeType(ClockType):
         moment = parse_datetime(text)
         if moment.tzinfo is not None:
             raise InvalidValue(f"{quoted(text)} has a time zone. Leave it out.")
-        check_limits(self.node, moment, datetime.fromisoformat)
+        check_limits(self.node, moment, lambda limit: parse_datetime(limit).replace(tzinfo=None))  # Like pydantic.
         return moment.isoformat()
 
     def format(self, value: JsonValue) -> FormattedValue:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import operator
+import re
 import subprocess
 import sys
 import time
@@ -399,6 +400,8 @@ def too_long(what: str, length: int, limit: int) -> str:
 def _matches(node: Node, text: str) -> bool:
     pattern, flags = str(node["pattern"]), node.get(FLAGS)
     if flags is not None or node.get(ENGINE) == "python-re":
+        if node.is_initial:  # Only the workflow reads initial values, and pydantic matches them there anyway.
+            return re.search(pattern, text, flags or 0) is not None
         with validation_budget() as validation:
             return validation.match(pattern, flags or 0, text)
     validator, began = _pattern_validator(pattern), time.thread_time()

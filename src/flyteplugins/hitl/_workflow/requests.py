@@ -36,6 +36,7 @@ from .._forms.answer_spec import AnswerSpec, ProvidedValue, spec_for
 from .._forms.containers import review_schema
 from .._forms.form import check_sendable
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
+from .._forms.naive_datetimes import with_naive_datetimes
 from .._forms.python_types import as_python
 from .._forms.stable import with_sorted_sets
 from .._forms.validation import ROOT, InvalidValue
@@ -491,7 +492,7 @@ async def ask_for_review(
     _check_decision(decision, allow_partial)
     # The user's own types may block or call Flyte, so they can't run on this loop. It may be Flyte's.
     suggested = await in_daemon_thread(_suggestions, decision, given, initial)
-    answer = _review_spec(decision, data_type, allow_partial, suggested)
+    answer = await in_daemon_thread(_review_spec, decision, data_type, allow_partial, suggested)
     chunks = await in_daemon_thread(lambda: tuple(split_items(_items(given, suggested, key))))
     review = Review(chunks=chunk_refs(chunks), decision_type=decision.name, allow_partial=bool(allow_partial))
     return await create_event(answer, turn=turn, review=review, items=chunks, **options)
@@ -557,6 +558,10 @@ def _review_spec(
         json=[None if each is None else each.json for each in suggested],
         untouched=[None if each is None else each.untouched for each in suggested],
     )
+    try:
+        schema = with_naive_datetimes(schema, initial.json)
+    except InvalidValue as error:
+        raise InvalidParameter(f"The suggestions don't match. {error} Give all of them a time zone.") from None
     return replace(
         spec_for(list_type, max_characters=1),
         schema=schema,

@@ -22,7 +22,7 @@ from .._events.answers import Check
 from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided_message
 from .._forms.field_type import FormattedValue, FormEntries
 from .._forms.form import Form, first_values
-from .._forms.validation import ROOT, label_from_name
+from .._forms.validation import ROOT, label_from_name, validation_budget
 from .._storage.records import Item, Request, Response
 from .._text import truncate
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer, ReviewMoved
@@ -118,6 +118,7 @@ def _rejections(request: Request, errors: Iterable[FieldError]) -> list[Rejectio
     return [rejection(each) for each in errors]
 
 
+@validation_budget()
 def _list_variables(
     request: Request, items: Sequence[Item], decided: Mapping[int, JsonValue], page: int, *, can_open: bool
 ) -> dict[str, Any]:
@@ -468,6 +469,7 @@ async def save_progress(http_request: HttpRequest) -> SavedDecisions:
     return SavedDecisions(request_id=request.request_id, seen=review_state.number, decided=len(review_state.decided))
 
 
+@validation_budget()
 def _summarize(request: Request, decided: Mapping[int, JsonValue]) -> dict[int, str]:
     form = decision_form(request)
     has_buttons = form.field(form.blank()).sends

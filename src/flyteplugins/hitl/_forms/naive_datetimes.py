@@ -1,0 +1,65 @@
+"""Finds out from the author's values which `datetime` fields have no time zone. The type alone doesn't say."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from copy import deepcopy
+from typing import Any
+
+from pydantic import JsonValue
+
+from .._core.types import KEYS
+from .validation import InvalidValue, Schema
+
+AWARE = "x-aware"
+"""Keyword: the type requires a time zone."""
+
+_DATETIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]+)?(?P<zone>Z|[+-][0-9:.]+)?")
+
+
+def with_naive_datetimes(schema: Schema, *values: JsonValue) -> Schema:
+    """Returns the schema with `naive-date-time` wherever one of the values has a time without a zone.
+
+    Raises:
+        InvalidValue: The values have both kinds of time for the same field.
+    """
+    changed = deepcopy(schema)
+    found = [each for value in values for each in _datetimes(changed, changed.get("$defs", {}), value)]
+    for field, has_zone in found:
+        if not has_zone:
+            field["format"] = "naive-date-time"
+    if any(has_zone and field["format"] == "naive-date-time" for field, has_zone in found):
+        raise InvalidValue("Some datetimes have a time zone and others don't, but a field only takes one kind.")
+    return changed
+
+
+def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tuple[Schema, bool]]:
+    """Yields the schema of each plain `datetime` in a value, and whether it has a time zone."""
+    if not isinstance(schema, dict):
+        return
+    if "$ref" in schema:
+        yield from _datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
+    if schema.get("format") == "date-time" and AWARE not in schema and (match := _DATETIME.fullmatch(str(value))):
+        yield schema, bool(match["zone"])
+    for variant in _variants(schema, value):
+        yield from _datetimes(variant, definitions, value)
+    for name, each in value.items() if isinstance(value, dict) else ():
+        yield from _datetimes(schema.get(KEYS), definitions, name)
+        member = schema.get("properties", {}).get(name, schema.get("additionalProperties"))
+        yield from _datetimes(member, definitions, each)
+    for number, each in enumerate(value if isinstance(value, list) else ()):
+        fixed = schema.get("prefixItems", ())
+        yield from _datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)
+
+
+def _variants(schema: Schema, value: JsonValue) -> list[Any]:
+    """The types of a union that a value may have."""
+    tags = schema.get("discriminator", {})
+    if "mapping" not in tags or not isinstance(value, dict):
+        return [*schema.get("anyOf", ()), *schema.get("oneOf", ()), *schema.get("allOf", ())]
+    tag = value.get(tags["propertyName"])
+    # Depending on its version, pydantic writes `True` or `true`.
+    targets = (each for key, each in tags["mapping"].items() if str(key) in (str(tag), json.dumps(tag)))
+    return [{"$ref": each} if isinstance(each, str) else each for each in targets]
