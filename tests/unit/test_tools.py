@@ -472,3 +472,25 @@ def test_an_edit_to_an_equal_value_of_another_type_is_reported() -> None:
 
     with answers({"configure": edited(options={"force": True})}):
         assert configure({"force": 1}, [1]).endswith('{"options": {"force": true}}')
+
+
+@pytest.mark.asyncio
+async def test_a_restart_finds_the_results_of_parallel_calls_that_were_canceled_and_retried(attempt: Attempt) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False)
+    async def pay(amount: int) -> None:
+        paid.append(amount)
+
+    with answers({}):
+        with attempt():
+            calls = [asyncio.create_task(pay(5)) for _ in range(3)]
+            await asyncio.sleep(0)
+            for call in calls:
+                call.cancel()
+            await asyncio.wait(calls)
+            await asyncio.gather(pay(5), pay(5), pay(5))
+        with attempt():
+            await asyncio.gather(pay(5), pay(5), pay(5))
+
+    assert paid == [5, 5, 5]

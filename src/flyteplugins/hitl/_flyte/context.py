@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import gc
+import heapq
 import logging
 import os
 import secrets
@@ -69,19 +70,21 @@ class Attempt:
     is_report_outdated: bool = False
     is_saving_report: bool = False
     _counts: Counter[tuple[str, ...]] = field(default_factory=Counter)
+    _undone: dict[tuple[str, ...], list[int]] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def count(self, *what: str) -> int:
         """Increments a counter, and returns its new value."""
         with self._lock:
+            if self._undone.get(what):
+                return heapq.heappop(self._undone[what])
             self._counts[what] += 1
             return self._counts[what]
 
     def undo_count(self, number: int, *what: str) -> None:
-        """Makes `count` return `number` again, unless it has returned a later one."""
+        """Makes `count` return `number` again before any higher one."""
         with self._lock:
-            if self._counts[what] == number:
-                self._counts[what] -= 1
+            heapq.heappush(self._undone.setdefault(what, []), number)
 
 
 _script_attempt = Attempt()
