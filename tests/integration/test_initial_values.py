@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from functools import cached_property
+from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple, cast
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
@@ -35,9 +37,11 @@ from pydantic import (
 )
 
 import flyteplugins.hitl as hitl
-from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
-from tests.support.pages import FilledForm
+from flyteplugins.hitl.errors import DeadlinePassed, InvalidParameter, UnsupportedType
+from tests.support.pages import FilledForm, get_status
+from tests.support.scripts import Link
 from tests.support.shapes import SHAPES
+from tests.support.sites import LocalApp, local_app
 
 pytestmark = pytest.mark.slow
 
@@ -69,6 +73,11 @@ def send_edited(data_type: Any, initial: Any, texts: dict[str, str]) -> Any:
     event = ask(data_type, initial)
     FilledForm(event).type(texts).send()
     return event.wait()
+
+
+def answer_with_json(event: hitl.Event[Any], value: Any) -> None:
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": value}
+    httpx.post(event.api_url, json=body).raise_for_status()
 
 
 class Score(BaseModel):
@@ -246,12 +255,73 @@ def test_rows_keep_data_that_is_not_in_the_form(
 def test_hidden_data_is_dropped_if_its_row_is_ambiguous() -> None:
     """A program removes one of two rows that look the same. It can't say which."""
     event = ask(list[Score], [score(1), score(1), score(2)])
-    query = dict(httpx.URL(event.form_url).params)
     row = {"score": 1, "heading": "two\nlines\ufffd", "row_id": 42, "when": "2026-07-01T10:00:00Z"}
-    body = {"request_id": event.request_id, "token": query["token"], "value": [row, {**row, "score": 2}]}
-    assert httpx.post(event.api_url, json=body).status_code == 200
+    answer_with_json(event, [row, {**row, "score": 2}])
 
     assert [each._source for each in event.wait()] == ["unknown", "page 2"]
+
+
+def pages(*numbers: float) -> list[Score]:
+    return [score(number) for number in numbers]
+
+
+def sources(scores: list[Score]) -> list[tuple[float, str]]:
+    return [(each.score, each._source) for each in scores]
+
+
+def remove_first_row(event: hitl.Event[Any], query: str = "") -> FilledForm:
+    """Removes the first row of the second list, and then the first list."""
+    return FilledForm(event, query).press("remove:value.1:0").press("remove:value:0")
+
+
+def replace_text(form: FilledForm, old: str, new: str) -> FilledForm:
+    return form.type({form.name_of(old): new})
+
+
+@pytest.mark.parametrize(("by_form", "source"), [(True, "page 2.5"), (False, "unknown")])
+def test_rows_never_swap_hidden_data_after_a_rejection(by_form: bool, source: str) -> None:
+    initial = [pages(0.5, 1), pages(1.5, 2.5, 3.5)]
+    event = ask(list[list[Score]], initial, validate=lambda lists: lists[0][0].score > 5)
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(event.wait)
+        try:
+            if by_form:
+                remove_first_row(event).send()
+            else:
+                answer_with_json(event, [[{"score": 2.5}, {"score": 3.5}]])
+            while get_status(Link(event.form_url))["check"]["state"] != "rejected":
+                assert not waiting.done()
+            replace_text(FilledForm(event, "&submission=0"), "2.5", "9").send()
+            [got] = waiting.result(60)
+        finally:
+            event.cancel()
+
+    assert sources(got) == [(9, source), (3.5, "page 3.5" if by_form else "unknown")]
+
+
+@pytest.fixture
+def app(tmp_path: Path) -> Iterator[LocalApp]:
+    with local_app(str(tmp_path / "store")) as app:
+        yield app
+
+
+@pytest.mark.parametrize("ending", ["submit", "snapshot", "deadline"])
+def test_rows_of_a_decision_keep_hidden_data(ending: str, app: LocalApp) -> None:
+    initial = [None, [pages(0.5, 1), pages(1.5, 2.5, 3.5)]]
+    review = app.review(["a", "b"], list[list[Score]], initial=initial, allow_partial=True)
+    replace_text(remove_first_row(review.event, "&item=2"), "2.5", "9").send("review/decide")
+    for _ in range(64 if ending == "snapshot" else 0):
+        FilledForm(review.event, "&item=1").send("review/decide")
+    replace_text(FilledForm(review.event, "&item=2"), "3.5", "8").send("review/decide")
+    if ending == "deadline":
+        app.clock.advance(3601)
+        with pytest.raises(DeadlinePassed):
+            app.answer(review, [None, None])
+    else:
+        body = {"request_id": review.request_id, "token": review.token, "seen": 66 if ending == "snapshot" else 2}
+        assert httpx.post(f"{app.endpoint}/review/submit", data=body).status_code == 303
+
+    assert sources(review.wait()[1][0]) == [(9, "page 2.5"), (8, "page 3.5")]
 
 
 def test_changing_a_value_later_does_not_change_the_answer() -> None:
@@ -498,8 +568,7 @@ def test_keys_can_be_naive() -> None:
 
 def test_a_review_keeps_naive_suggestions() -> None:
     event = hitl.new_review(["a"], data_type=datetime, initial=[NAIVE], idempotency_key=uuid4().hex)
-    body = {"request_id": event.request_id, "response_path": event.response_path, "value": [NAIVE.isoformat()]}
-    httpx.post(event.api_url, json=body).raise_for_status()
+    answer_with_json(event, [NAIVE.isoformat()])
     assert (event.wait(), event.response().changes) == ([NAIVE], ())
 
 

@@ -219,15 +219,20 @@ def get_status(link: Link) -> dict[str, Any]:
 class FilledForm:
     """The form of an event, which can be edited field by field."""
 
-    def __init__(self, event: hitl.Event[Any]) -> None:
+    def __init__(self, event: hitl.Event[Any], query: str = "") -> None:
         self.pairs: list[Pair] = []
         self._event = event
-        self._show(httpx.get(event.form_url))
+        self._show(httpx.get(event.form_url + query))
 
     @property
     def names(self) -> set[str]:
         """The names of the fields."""
         return {name for name, _ in self.pairs}
+
+    def name_of(self, text: str) -> str:
+        """Returns the name of the only field with this content."""
+        (name,) = (name for name, content in self.pairs if content == text)
+        return name
 
     def press(self, action: str) -> FilledForm:
         """Presses a button that adds, removes or moves a row."""
@@ -240,9 +245,9 @@ class FilledForm:
         self.pairs = [(name, texts.get(name, text)) for name, text in self.pairs]
         return self
 
-    def send(self) -> None:
-        """Submits the answer, which must be accepted."""
-        reply = self._post("submit", self.pairs)
+    def send(self, path: str = "submit") -> None:
+        """Submits the answer, which must be saved."""
+        reply = self._post(path, self.pairs)
         assert reply.status_code == 303, Page(reply.text).text
 
     def _show(self, reply: httpx.Response) -> None:

@@ -26,6 +26,7 @@ from .._storage.records import (
     Question,
     Request,
     Response,
+    RowOrigins,
     Verdict,
     canonical_json,
     path_by_origin,
@@ -127,6 +128,7 @@ class Submission:
 
     Attributes:
         value: The content of a form, or a JSON value.
+        rows: Where the rows of lists come from, if `value` isn't a form.
         data_type: The type that the caller expects, to catch mistakes.
         responder: Who answers, if the app has verified it.
         idempotency_key: Stays the same if the submission is sent again, so that it counts once.
@@ -134,6 +136,7 @@ class Submission:
 
     value: object
     channel: Literal[Channel.FORM, Channel.JSON, Channel.CLI, Channel.TERMINAL, Channel.CONDITION]
+    rows: RowOrigins | None = None
     data_type: str | None = None
     comment: str = ""
     responder: str | None = None
@@ -183,9 +186,9 @@ class Submission:
             raise InvalidAnswer(FieldError(field="comment", reason=reason))
         return comment
 
-    def _rows(self, question: Question, value: JsonValue) -> dict[str, tuple[int | None, ...]] | None:
+    def _rows(self, question: Question, value: JsonValue) -> RowOrigins | None:
         if not isinstance(self.value, FormEntries) or question.initial is None or value == question.initial.value:
-            return None
+            return self.rows
         return Form(question.answer_schema).rows(self.value) or None
 
 

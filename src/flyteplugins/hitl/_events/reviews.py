@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import islice
@@ -17,11 +18,13 @@ from pydantic_core import to_json
 from .._core.concurrency import Slots, gather_limited, in_thread
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
+from .._forms.field_type import FormEntries, PageBudget
 from .._forms.form import Form
 from .._forms.validation import (
     MAX_CHANGE_PARTS,
     MAX_PATH_BYTES,
     MAX_PROBLEMS,
+    ROOT,
     count_parts,
     long_path_bytes,
     validation_budget,
@@ -35,11 +38,20 @@ from .._storage.records import (
     Request,
     Response,
     Review,
+    RowOrigins,
     Snapshot,
     canonical_json,
 )
 from .._storage.store import Store, new_nonce, reserve_memory
-from ..errors import DamagedRecord, DeadlinePassed, FieldError, InvalidAnswer, RequestNotFound, ReviewMoved
+from ..errors import (
+    BodyTooLarge,
+    DamagedRecord,
+    DeadlinePassed,
+    FieldError,
+    InvalidAnswer,
+    RequestNotFound,
+    ReviewMoved,
+)
 from .answers import Check, Submission, nonce_for, parse_value
 from .links import Credentials
 
@@ -86,11 +98,12 @@ async def save_decisions(
     await service.authorize(request, credentials)
     await service.check_open(request)
     # Validating 10,000 decisions takes a second.
-    decided = await in_thread(_validate_decisions, request, decisions, withdrawn)
+    decided, rows = await in_thread(_validate_decisions, request, decisions, withdrawn)
     # Validating it again would copy a decision for each of its items, before the size is checked.
     batch = Batch.model_construct(
         nonce=nonce_for(request.request_id, idempotency_key),
         decided=decided,
+        rows=rows,
         withdrawn=tuple(withdrawn),
         responder=responder,
         made_at=service.clock.now(),
@@ -133,6 +146,7 @@ async def submit_review(
         raise InvalidAnswer(FieldError(field="value", reason=undecided_message(left, review.count)))
     submission = Submission(
         value=[state.decided.get(number) for number in range(review.count)],
+        rows=await in_thread(state.answer_rows),
         channel=Channel.FORM,
         comment=comment,
         responder=responder,
@@ -180,7 +194,7 @@ def undecided_message(left: int, count: int) -> str:
 def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
     decided = state.decided_after(batch)
     size, paths, parts = 0, 0, 1 + review_of(request).count - len(decided)
-    for value in decided.values():
+    for value in (*decided.values(), *state.rows_after(batch).values()):
         size, parts = size + len(canonical_json([value])), parts + count_parts(value)
         paths += long_path_bytes(value)
         if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
@@ -195,13 +209,16 @@ def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
 @validation_budget()
 def _validate_decisions(
     request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int]
-) -> dict[int, JsonValue]:
+) -> tuple[dict[int, JsonValue], dict[int, RowOrigins]]:
+    """Returns the decisions by item, and where the rows of their lists come from."""
     count = review_of(request).count
     form = decision_form(request)
     if len(decisions) > count or len(withdrawn) > count:
         reason = f"There are more decisions than the {count:,} items. Send one decision per item."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
     checked: dict[int, JsonValue] = {}
+    rows: dict[int, RowOrigins] = {}
+    budget = PageBudget()
     _check_numbers(request, withdrawn, "withdrawn")
     for items, decision in decisions:
         _check_numbers(request, items, "items")
@@ -210,7 +227,12 @@ def _validate_decisions(
         except InvalidAnswer as error:
             raise InvalidAnswer(*_errors_for_items(items, error.errors)) from None
         checked.update(dict.fromkeys(items, value))
-    return checked
+        found: RowOrigins = {}
+        if isinstance(decision, FormEntries) and isinstance(value, (list, dict)) and len(items) == 1:
+            with suppress(BodyTooLarge):  # Nobody fills in that many forms at once.
+                found = form.rows(decision, budget)
+        rows.update(dict.fromkeys(items, found))
+    return checked, {number: found for number, found in rows.items() if found}
 
 
 def _errors_for_items(items: Iterable[int], errors: Sequence[FieldError]) -> list[FieldError]:
@@ -335,6 +357,7 @@ class ReviewState:
 
     Attributes:
         number: The number of entries.
+        rows: By item, where the rows in its decision come from.
         nonces: The nonces of the last entries.
         snapshot: The number of entries in the last known snapshot.
         snapshot_bytes: The size of the decisions in it.
@@ -343,6 +366,7 @@ class ReviewState:
 
     number: int = 0
     decided: Mapping[int, JsonValue] = field(default_factory=dict)
+    rows: Mapping[int, RowOrigins] = field(default_factory=dict)
     nonces: tuple[str, ...] = ()
     snapshot: int = 0
     snapshot_bytes: int = 0
@@ -350,9 +374,13 @@ class ReviewState:
 
     @classmethod
     def from_snapshot(cls, snapshot: Snapshot) -> ReviewState:
-        number, decided = snapshot.number, snapshot.decided
         return cls(
-            number=number, decided=decided, nonces=snapshot.nonces, snapshot=number, snapshot_bytes=_size(decided)
+            number=snapshot.number,
+            decided=snapshot.decided,
+            rows=snapshot.rows,
+            nonces=snapshot.nonces,
+            snapshot=snapshot.number,
+            snapshot_bytes=_size(snapshot),
         )
 
     @property
@@ -368,17 +396,34 @@ class ReviewState:
             decided.update(batch.decided)
         return decided
 
+    def rows_after(self, *batches: Batch) -> dict[int, RowOrigins]:
+        rows = dict(self.rows)
+        for batch in batches:
+            for number in (*batch.withdrawn, *batch.decided):
+                rows.pop(number, None)
+            rows.update(batch.rows)
+        return rows
+
+    def answer_rows(self) -> RowOrigins | None:
+        """The same as `rows`, but by the path in the list of all decisions."""
+        paths = ((number, path, rows) for number, lists in self.rows.items() for path, rows in lists.items())
+        return {f"{ROOT}.{number}{path.removeprefix(ROOT)}": rows for number, path, rows in paths} or None
+
     def after(self, *batches: Batch) -> ReviewState:
         """Adds stored batches. Use `decided_after` for unchecked ones, which may be too large to serialize."""
-        decided = self.decided_after(*batches)
-        nonces = (*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:]
-        size = self.recent_bytes + sum(_size(batch.decided) for batch in batches)
-        return replace(self, number=self.number + len(batches), decided=decided, nonces=nonces, recent_bytes=size)
+        return replace(
+            self,
+            number=self.number + len(batches),
+            decided=self.decided_after(*batches),
+            rows=self.rows_after(*batches),
+            nonces=(*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:],
+            recent_bytes=self.recent_bytes + sum(map(_size, batches)),
+        )
 
 
-def _size(decided: Mapping[int, JsonValue]) -> int:
+def _size(record: Batch | Snapshot) -> int:
     # One at a time, because `to_json` blocks all threads.
-    return sum(len(to_json(item)) for item in decided.items())
+    return sum(len(to_json(item)) for item in (*record.decided.items(), *record.rows.items()))
 
 
 class Progress:
@@ -418,8 +463,8 @@ class Progress:
 
     async def copy(self, source_id: str, request_id: str, now: datetime) -> None:
         """Starts the log of a review that is asked again with the earlier decisions. Safe to repeat."""
-        if decided := (await self.review_state(source_id)).decided:
-            batch = Batch(nonce=new_nonce(), decided=dict(decided), made_at=now)
+        if (state := await self.review_state(source_id)).decided:
+            batch = Batch(nonce=new_nonce(), decided=dict(state.decided), rows=dict(state.rows), made_at=now)
             await self._store.create(_batch_path(request_id, 0), batch)
 
     async def close(self, request_id: str, now: datetime) -> ReviewState:
@@ -439,7 +484,11 @@ class Progress:
             state = await in_thread(state.after, added)
         if state.number - state.snapshot >= SNAPSHOT_EVERY or state.recent_bytes > _SNAPSHOT_BYTES:
             snapshot = Snapshot.model_construct(
-                nonce=new_nonce(), number=state.number, decided=dict(state.decided), nonces=state.nonces
+                nonce=new_nonce(),
+                number=state.number,
+                decided=dict(state.decided),
+                rows=dict(state.rows),
+                nonces=state.nonces,
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
             state = await in_thread(ReviewState.from_snapshot, snapshot)

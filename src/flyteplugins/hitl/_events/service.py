@@ -18,7 +18,17 @@ from pydantic import JsonValue
 from .._core.concurrency import Once, in_thread, store_slot, with_timeout
 from .._core.types import Channel, Status
 from .._forms.form import Form
-from .._storage.records import REQUEST_ID, Origin, Question, Request, Response, identity_of, origin_part, status_of
+from .._storage.records import (
+    REQUEST_ID,
+    Origin,
+    Question,
+    Request,
+    Response,
+    RowOrigins,
+    identity_of,
+    origin_part,
+    status_of,
+)
 from .._storage.store import Clock, Store, StoreClock, new_nonce
 from .._text import truncate
 from ..errors import DamagedRecord, InvalidAnswer, RequestNotFound, StoreUnavailable
@@ -377,19 +387,14 @@ class Service:
         return None
 
     async def _expire(self, request: Request) -> Response:
-        fallback = request.question.on_timeout
-        value = await self._decided_so_far(request)
-        if value is None and fallback is not None:
-            value = fallback.value
-        return await self._close(request, status="timed_out", channel=Channel.TIMER, value=value)
-
-    async def _decided_so_far(self, request: Request) -> JsonValue:
-        """The decisions of a review that may be incomplete; `None` if there are none."""
-        review = request.question.review
-        if review is None or not review.allow_partial:
-            return None
-        decided = (await self.progress.close(request.request_id, self.clock.now())).decided
-        return [decided.get(number) for number in range(review.count)] if decided else None
+        fallback, review = request.question.on_timeout, request.question.review
+        value, rows = None if fallback is None else fallback.value, None
+        if review is not None and review.allow_partial:
+            state = await self.progress.close(request.request_id, self.clock.now())
+            if state.decided:
+                value = [state.decided.get(number) for number in range(review.count)]
+                rows = await in_thread(state.answer_rows)
+        return await self._close(request, status="timed_out", channel=Channel.TIMER, value=value, rows=rows)
 
     async def cancel(
         self,
@@ -422,6 +427,7 @@ class Service:
         status: Literal["timed_out", "cancelled", "replaced"],
         channel: Channel,
         value: JsonValue = None,
+        rows: RowOrigins | None = None,
         comment: str = "",
         responder: str | None = None,
         replaced_by: str | None = None,
@@ -431,6 +437,7 @@ class Service:
             request_id=request.request_id,
             status=status,
             value=value,
+            rows=rows,
             responder=responder,
             channel=channel,
             comment=comment,

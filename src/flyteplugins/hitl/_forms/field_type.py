@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import cache
 from itertools import chain
 from typing import ClassVar
 
@@ -17,6 +18,7 @@ from .._core.types import KIND
 from ..errors import BodyTooLarge
 from .validation import ROOT, InvalidValue, Node, Path, count_field_type, describe, format_path, sorted_json
 
+_INITIAL_ROW = re.compile(r"0|[1-9][0-9]{0,8}")
 _ADDED_ROW = re.compile(r"n[0-9]{1,9}")
 
 Pair = tuple[str, str]
@@ -106,6 +108,16 @@ class FormEntries:
         rows.insert(min(max(place + steps, 0), len(rows) - 1), rows.pop(place))
         return self.with_texts(name, *rows)
 
+    def with_rows_renamed(self, names: Mapping[str, Mapping[str, str]]) -> FormEntries:
+        """Renames rows, and the fields in them. `names` maps old to new names, by the name of the list."""
+
+        @cache
+        def renamed(name: str) -> str:
+            parent, _, step = name.rpartition(".")
+            return f"{renamed(parent)}.{names.get(parent, {}).get(step, step)}" if parent else name
+
+        return FormEntries((renamed(name), names.get(name, {}).get(text, text)) for name, text in self._pairs)
+
     def with_texts(self, name: str, *texts: str) -> FormEntries:
         """Replaces all entries with this name."""
         return FormEntries((*(pair for pair in self._pairs if pair[0] != name), *((name, text) for text in texts)))
@@ -121,7 +133,7 @@ def path_of(name: str) -> Path:
 
 def initial_row(name: str) -> int | None:
     """Returns the index of an initial row by its name, or `None` for a row that was added."""
-    return int(name) if name.isascii() and name.isdigit() and len(name) < 10 else None
+    return int(name) if _INITIAL_ROW.fullmatch(name) else None
 
 
 class PageBudget:

@@ -6,6 +6,7 @@ import json
 from bisect import bisect_left
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
@@ -20,6 +21,7 @@ from .field_type import (
     FormattedValue,
     FormEntries,
     FormField,
+    PageBudget,
     TextType,
     Transforms,
     field_type_of,
@@ -72,6 +74,17 @@ def matching_rows(
     # If one of several equal rows was removed, it is unclear which.
     certain = {text for text, numbers in places.items() if len(numbers) == counts[text]}
     return [places[text].popleft() if text in certain else None for text in after]
+
+
+_UNKNOWN_ROW = "u"
+"""Starts the name of a row that a program sent. It may or may not be one of the initial rows."""
+
+
+def _row_names(count: int, rows: Sequence[int | None] | None) -> dict[str, str]:
+    """Returns the name of each row in a form, by its position."""
+    if rows is None or len(rows) != count:
+        return {str(number): f"{_UNKNOWN_ROW}{number}" for number in range(count)}
+    return {str(number): f"n{number}" if row is None else str(row) for number, row in enumerate(rows)}
 
 
 def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change]:
@@ -261,15 +274,26 @@ class Form:
         """Returns the entries for a value: the inverse of `parse_form`."""
         return FormEntries(self._type.entries(value, ROOT))
 
-    def field(self, entries: FormEntries, errors: Iterable[tuple[str, str]] = ()) -> FormField:
+    def refill(self, value: JsonValue, initial: JsonValue, rows: Rows | None) -> FormEntries:
+        """Like `fill`, for an earlier answer. Its rows get their old names, so that `rows` still knows their origin."""
+        entries = self.fill(value)
+        if initial is None or value == initial:
+            return entries
+        lists = (each for each in self.field(entries).walk() if each.kind == "list" and each.can_move)
+        return entries.with_rows_renamed(
+            {each.name: _row_names(len(each.rows), (rows or {}).get(each.path)) for each in lists}
+        )
+
+    def field(
+        self, entries: FormEntries, errors: Iterable[tuple[str, str]] = (), budget: PageBudget | None = None
+    ) -> FormField:
         """Returns the field for the whole answer, with its content and errors (pairs of path and reason)."""
         by_path: dict[str, tuple[str, ...]] = {}
         for path, reason in errors:
             by_path[path] = (*by_path.get(path, ()), reason)
         shallow = FormEntries(pair for pair in entries if pair[0].count(".") <= MAX_NAME_STEPS)
-        return self._type.field(
-            FieldContext(name=ROOT, path=(ROOT,), entries=shallow, errors=by_path, label="Your answer")
-        )
+        context = FieldContext(name=ROOT, path=(ROOT,), entries=shallow, errors=by_path, label="Your answer")
+        return self._type.field(replace(context, budget=budget or context.budget))
 
     def file_field(self, name: str) -> FileField | None:
         """Returns the field with this name if it takes files. The rows around it don't have to exist yet."""
@@ -278,12 +302,13 @@ class Form:
         found = next((each for each in self.field(rows).walk() if each.name == name), None)
         return found if isinstance(found, FileField) else None
 
-    def rows(self, entries: FormEntries) -> dict[str, tuple[int | None, ...]]:
+    def rows(self, entries: FormEntries, budget: PageBudget | None = None) -> dict[str, tuple[int | None, ...]]:
         """Returns the initial index of each row, or `None` if it was added, for each list by its path."""
         found: dict[str, tuple[int | None, ...]] = {}
-        for each in self.field(entries).walk():
+        for each in self.field(entries, budget=budget).walk():
             if each.kind == "list" and each.can_move:  # Sets are sorted, so their rows don't keep their order.
-                found[each.path] = tuple(initial_row(row.row) for row in each.rows)
+                if each.rows and not any(row.row.startswith(_UNKNOWN_ROW) for row in each.rows):
+                    found[each.path] = tuple(initial_row(row.row) for row in each.rows)
             elif each.members and [member.name for member in each.members] == [
                 nested_name(each.name, number) for number in range(len(each.members))
             ]:

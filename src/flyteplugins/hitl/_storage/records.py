@@ -66,6 +66,8 @@ Digest = Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
 UtcDatetime = Annotated[AwareDatetime, AfterValidator(_in_utc)]
 Answer = Annotated[JsonValue, GetPydanticSchema(lambda _, handler: handler(Any))]
 """A value that a form has validated. pydantic would copy it, which blocks all threads and takes up to 50 MB."""
+RowOrigins = dict[str, tuple[int | None, ...]]
+"""By the path of a list: the index of the initial row that each row comes from, or `None` for an added row."""
 REQUEST_ID = re.compile(r"[a-z2-7]{26}")
 
 
@@ -310,7 +312,7 @@ class Response(RequestRecord):
     comment: str = ""
     responded_at: UtcDatetime
     replaced_by: str | None = None
-    rows: dict[str, tuple[int | None, ...]] | None = None
+    rows: RowOrigins | None = None
 
     def has_value(self, request: Request) -> bool:
         """Whether the workflow continues with the value: an answer, or the fallback after a timeout."""
@@ -372,6 +374,7 @@ class Batch(Record):
     holds_answers = True
 
     decided: dict[int, Answer] = Field(default_factory=dict)
+    rows: dict[int, RowOrigins] = Field(default_factory=dict)
     withdrawn: tuple[int, ...] = ()
     responder: str | None = None
     made_at: UtcDatetime
@@ -384,6 +387,7 @@ class Snapshot(Record):
 
     number: int = Field(ge=1)
     decided: dict[int, Answer]
+    rows: dict[int, RowOrigins] = Field(default_factory=dict)
     nonces: tuple[str, ...]
 
     def belongs_at(self, path: str) -> bool:

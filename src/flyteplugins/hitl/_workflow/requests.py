@@ -174,7 +174,7 @@ class WaitableRequest(Generic[T]):
         if response.status == "timed_out" and not response.is_partial(self.request):
             return self.answer.after_deadline(value)
         review = self.request.question.review
-        rows = response.rows if review is None else {ROOT: range(review.count)}
+        rows = response.rows if review is None else {**(response.rows or {}), ROOT: range(review.count)}
         if not self.answer.needs_workflow and self.answer.initial is None:
             return await in_thread(self.answer.from_json, value, rows)
         # The user's own validators may block or call Flyte, so they can't run on this loop. It may be Flyte's.

@@ -19,7 +19,15 @@ from starlette.responses import Response as HttpResponse
 from .._core.concurrency import in_thread
 from .._core.types import Status
 from .._events.answers import Check
-from .._events.reviews import decision_form, review_of, save_decisions, similar_items, submit_review, undecided_message
+from .._events.reviews import (
+    ReviewState,
+    decision_form,
+    review_of,
+    save_decisions,
+    similar_items,
+    submit_review,
+    undecided_message,
+)
 from .._forms.field_type import FormattedValue, FormEntries
 from .._forms.form import Form, first_values
 from .._forms.validation import ROOT, label_from_name, validation_budget
@@ -73,7 +81,7 @@ def _decision_variables(
     request: Request,
     item: Item,
     number: int,
-    decided: Mapping[int, JsonValue],
+    review_state: ReviewState,
     typed: FormEntries | None = None,
     errors: Sequence[FieldError] = (),
 ) -> dict[str, Any]:
@@ -81,7 +89,8 @@ def _decision_variables(
 
     The form contains what was typed, or else the decision, or else the suggestion.
     """
-    form = decision_form(request)
+    form, decided = decision_form(request), review_state.decided
+    suggestion = None if item.initial is None else item.initial.value
     field = None
     reasons = [(error.field, error.reason) for error in errors]
     if typed:
@@ -89,9 +98,9 @@ def _decision_variables(
     elif number in decided:
         # A program can save more than a form can show. People must still be able to replace that decision.
         with suppress(BodyTooLarge):
-            field = form.field(form.fill(decided[number]), reasons)
+            field = form.field(form.refill(decided[number], suggestion, review_state.rows.get(number)), reasons)
     is_too_large = field is None and number in decided
-    field = field or form.field(form.blank() if item.initial is None else form.fill(item.initial.value), reasons)
+    field = field or form.field(form.blank() if item.initial is None else form.fill(suggestion), reasons)
     return {
         "item": _item_view(form, item, number, decided),
         "shown": item.shown if isinstance(item.shown, str) else _format_item(item.shown),
@@ -278,7 +287,7 @@ async def review_page(
             decisions = _list_variables(request, rows, review_state.decided, listed_page, can_open=True)
         entries = None if typed is None else typed.entries
         return {
-            **_decision_variables(request, shown, number, review_state.decided, entries, errors),
+            **_decision_variables(request, shown, number, review_state, entries, errors),
             "review": review,
             "decisions": decisions,
             "decided_count": len(review_state.decided),
@@ -399,7 +408,7 @@ async def items(
 
     def render(item: Item, number: int) -> ReviewItem:
         nonlocal was_costly
-        variables = _decision_variables(request, item, number, review_state.decided)
+        variables = _decision_variables(request, item, number, review_state)
         view, form, was_costly = variables["item"], None, variables["is_too_large"]
         has_same_buttons = variables["field"].sends
         if not has_same_buttons:

@@ -93,8 +93,9 @@ async def form_page(
     settings, initial = state_of(connection).settings, request.question.initial
     if rejected is not None:
         # Without an idempotency key, because the next answer is a new one.
-        entries = await in_thread(Form(request.question.answer_schema).fill, rejected.response.value)
-        typed = FormBody(request_id=request.request_id, entries=entries, comment=rejected.response.comment)
+        sent, refill = rejected.response, Form(request.question.answer_schema).refill
+        entries = await in_thread(refill, sent.value, initial and initial.value, sent.rows)
+        typed = FormBody(request_id=request.request_id, entries=entries, comment=sent.comment)
         errors = rejected.errors
     uploads = {} if typed is None else await _uploads_in(connection, request, typed.entries)
 
