@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
+import json
 import re
 import subprocess
 from collections import namedtuple
-from datetime import timedelta
+from datetime import date, timedelta
 from decimal import Decimal
 from enum import Enum
 from types import SimpleNamespace
@@ -125,15 +127,27 @@ def test_slow_formats_have_a_time_limit(monkeypatch: pytest.MonkeyPatch) -> None
         AnswerForm(list[EmailStr]).parse_json(["ada@example.org"] * 1000)
 
 
-def test_the_branches_of_a_tree_share_their_field_types(monkeypatch: pytest.MonkeyPatch) -> None:
-    tree: Any = None
-    for _ in range(7):
-        tree = {"left": tree, "right": tree}
-    monkeypatch.setattr(validation, "_MAX_FIELD_TYPES", 20)
-    assert AnswerForm(Tree).parse_json(tree) == tree
-    monkeypatch.setattr(validation, "_MAX_FIELD_TYPES", 2)
+def test_models_that_contain_each_other_can_be_nested_in_any_order() -> None:
+    kinds = "abcdefgh"
+    members = " | ".join(kinds)
+    blocks = f"list[Annotated[{members}, Field(discriminator='kind')]]"
+    models = {kind: create_model(kind, kind=(Literal[kind], ...), blocks=(blocks, [])) for kind in kinds}
+    for model in models.values():
+        model.model_rebuild(_types_namespace=models)
+    chains: list[JsonValue] = []
+    for order in itertools.islice(itertools.permutations(kinds[1:]), 0, None, 2):
+        chains += functools.reduce(lambda inner, kind: [{"kind": kind, "blocks": inner}], order, list[Any]())
+    value: JsonValue = {"kind": "a", "blocks": chains}
+    form = AnswerForm(models["a"]).form
+    assert form.transform(form.parse_json(value), {}) == value
+
+
+def test_json_inside_of_text_counts_at_each_level() -> None:
+    text = json.dumps({"extra": "x" * 1_000_000})
+    for _ in range(10):
+        text = json.dumps({"left": text})
     with pytest.raises(BodyTooLarge):
-        AnswerForm(Tree).parse_json(tree)
+        AnswerForm(Tree).form.parse_json(text)
 
 
 def test_rows_cannot_repeat_a_long_description_without_limit() -> None:
@@ -392,8 +406,28 @@ def test_patterns_do_not_start_a_process_for_each_value(method: str) -> None:
     assert started.call_count <= 1
 
 
-def test_an_answer_is_still_shown_without_secrets_if_its_budget_is_used_up() -> None:
-    form = AnswerForm(list[str] | list[SecretStr]).form
-    with validation.validation_budget():
-        validation.count_values(validation.MAX_CHANGE_PARTS - 1)
-        assert "hunter2" not in form.text(["hunter2"])
+Windows = list[tuple[timedelta, timedelta] | tuple[date, date]]
+
+
+def test_the_type_of_a_value_is_not_guessed_if_a_summary_cuts_it_off() -> None:
+    form = AnswerForm(Windows).form
+    assert form.summary(form.parse_json([["2026-01-01", "2026-01-02"]] * 167)).endswith('; ["2026-01-01"]')
+
+
+def test_the_type_of_a_value_is_not_guessed_if_the_budget_is_used_up() -> None:
+    form = AnswerForm(Windows).form
+    with validation.validation_budget() as budget:
+        budget.values = validation.MAX_CHANGE_PARTS
+        assert form.text([["2026-01-01", "2026-01-02"]]) == '["2026-01-01", "2026-01-02"]'
+
+
+@pytest.mark.parametrize(
+    "data_type",
+    [
+        list[str] | list[SecretStr],
+        Annotated[Annotated[Letter, Tag("text")] | Annotated[Login, Tag("kind")], Discriminator(min)],
+    ],
+)
+def test_a_union_with_secrets_needs_a_tag(data_type: Any) -> None:
+    with pytest.raises(UnsupportedType, match="Secrets can't be told apart"):
+        AnswerForm(data_type)

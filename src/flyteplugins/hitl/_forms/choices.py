@@ -29,7 +29,7 @@ from .field_type import (
     nested_name,
     outline_of,
 )
-from .scalars import EXACT, SECRET_FORMAT, StrType
+from .scalars import EXACT, StrType
 from .validation import (
     InvalidValue,
     Node,
@@ -45,7 +45,6 @@ from .validation import (
     join_words,
     label_from_name,
     read_json,
-    subschemas,
     validation_budget,
 )
 
@@ -556,7 +555,7 @@ class UnionType(FieldType):
     def format(self, value: JsonValue) -> FormattedValue:
         key = self._key_of(value)
         if key is None:
-            return FormattedValue(text=json.dumps(value))
+            return FormattedValue(text=json.dumps(value, ensure_ascii=False))
         words = self.variants[key].format(value)
         if not words.parts:
             return words
@@ -571,7 +570,7 @@ class UnionType(FieldType):
 
     def transform(self, value: JsonValue, changes: Transforms) -> JsonValue:
         key = self._key_of(value)
-        return value if key is None else self.variants[key].transform(value, changes)
+        return (self.child({}) if key is None else self.variants[key]).transform(value, changes)
 
     @property
     def _labels(self) -> str:
@@ -582,26 +581,20 @@ class UnionType(FieldType):
         return child.node.label or label_from_name(child.name if key.isdigit() else key)
 
     def _key_of(self, value: JsonValue) -> str | None:
-        """Returns the key of the type that a stored value has."""
+        """Returns the key of the type that a stored value has, or `None` if that is unknown. Never guesses."""
         if self.tag_name is not None:
             tag = members_of(value).get(self.tag_name)
             # Depending on its version, pydantic writes `True` or `true`.
             return next((key for key in (str(tag), json.dumps(tag)) if key in self.variants), None)
         keys = [key for key, child in self.variants.items() if _may_be(child, value)]
-        if not self._may_have_secrets:
-            keys = [key for key in keys if _has_option(self.variants[key], value)] or keys
-        if len(keys) > 1:  # Only parse if needed, since each level of nesting does it again.
-            with contextlib.suppress(BodyTooLarge, InvalidAnswer):  # The budget is used up, so guess.
-                # An encrypted secret may exceed the limits of its type, so that nothing accepts it.
-                keys = [key for key in keys if _parses_as_itself(self.variants[key], value)] or keys
-        if len(keys) > 1 and self._may_have_secrets:  # Treat a value that could be a secret as one.
-            keys.sort(key=lambda key: not self.variants[key].has_secret(value))
-        return keys[0] if keys else None
-
-    @cached_property
-    def _may_have_secrets(self) -> bool:
-        parts = subschemas({**self.node.schema, "$defs": self.node.definitions})
-        return any(part.get("format") == SECRET_FORMAT for part in parts)
+        certain = keys if len(keys) == 1 else [key for key in keys if _has_option(self.variants[key], value)]
+        if not certain and isinstance(value, str):  # An encrypted secret may exceed the limits of its type.
+            certain = [key for key in keys if self.variants[key].has_secret(value)]
+        if certain:  # Only parse if needed, since each level of nesting does it again.
+            return certain[0]
+        with contextlib.suppress(BodyTooLarge, InvalidAnswer):  # The budget is used up.
+            return next((key for key in keys if _parses_as_itself(self.variants[key], value)), None)
+        return None
 
     def _first_match(self, value: object) -> JsonValue:
         """Parses a value as the first type that keeps it unchanged, or else as the first that accepts it."""

@@ -58,6 +58,8 @@ _KEY, _VALUE = "key", "value"
 _ROW = re.compile(r"[a-z0-9]{1,11}")
 """The name of a row. It must be short, because each of its fields repeats it."""
 
+_CONTAINER = re.compile(r"\s*[\[{]")
+
 _UNNAMED = "unnamed"
 """The row of a mapping whose key was empty from the start. In other rows, an empty key was probably forgotten."""
 
@@ -85,6 +87,8 @@ def as_json(value: object) -> object:
     """Parses the value if it is JSON sent as text, as forms do."""
     if not isinstance(value, str):
         return value
+    if _CONTAINER.match(value):
+        count_values(len(value) // 16)  # It may contain more JSON as text, and each level keeps a copy in memory.
     try:
         return read_json(value)
     except ValueError:

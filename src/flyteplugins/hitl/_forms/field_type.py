@@ -16,7 +16,7 @@ from pydantic import JsonValue
 
 from .._core.types import KIND
 from ..errors import BodyTooLarge
-from .validation import ROOT, InvalidValue, Node, Path, count_field_type, describe, format_path, sorted_json
+from .validation import ROOT, InvalidValue, Node, Path, describe, format_path, sorted_json
 
 _INITIAL_ROW = re.compile(r"0|[1-9][0-9]{0,8}")
 _ADDED_ROW = re.compile(r"n[0-9]{1,9}")
@@ -360,11 +360,12 @@ class FieldType(ABC):
 
     def child(self, schema: object, name: str = "") -> FieldType:
         """Returns the field type of a nested schema; `name` is its property name, if it has one."""
-        count_field_type()
         node = self.node.child(schema, name)
         field_type = field_type_of(node)
-        if node.is_recursive:  # Otherwise, each branch of a tree would get its own field types.
-            field_type = node.recursive_types.setdefault((sorted_json(schema), name, node.trail), field_type)
+        if isinstance(schema, Mapping) and "$ref" in schema:
+            # Otherwise, each branch of a tree would get its own field types.
+            key = sorted_json(schema), name, node.trail, node.is_recursive
+            field_type = node.shared_types.setdefault(key, field_type)
         return field_type
 
     @abstractmethod

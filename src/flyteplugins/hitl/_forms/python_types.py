@@ -190,7 +190,7 @@ class AnswerSchema(GenerateJsonSchema):
                 # Pydantic also tries to read the other types as durations, and gives up if one is too long.
                 self.needs_workflow |= any(each.get("format") == "duration" for each in self._parts(union, set()))
             for part in self._parts(answer, set()):
-                self._check_files(part)
+                self._check_files_and_secrets(part)
                 self._check_json_text(part)
             for part in subschemas({"anyOf": [answer, *self.definitions.values()]}):
                 self._check_upload_limits(part)
@@ -268,8 +268,8 @@ class AnswerSchema(GenerateJsonSchema):
             if any(part.get(KIND) == "file" for part in inner):
                 raise UnsupportedType("`Upload` can't limit the files inside another class. Put it on each `File`.")
 
-    def _check_files(self, schema: Schema) -> None:
-        """Checks that no other type of a union can pass for a file. Its sender could choose the file's path."""
+    def _check_files_and_secrets(self, schema: Schema) -> None:
+        """Checks that the app can find them in a union. Otherwise, a sender could choose the path of a file."""
         for one, other in permutations(self._variants(schema), 2):
             # Pydantic also reads a `NamedTuple` from an object.
             types = ("array", "object") if "prefixItems" in one else (one.get("type"),)
@@ -280,6 +280,12 @@ class AnswerSchema(GenerateJsonSchema):
                 raise UnsupportedType(
                     "Files can't be told apart from the other types in this union. Ask for a dataclass with an "
                     "optional field for each."
+                )
+            has_secret = any(part.get("format") == SECRET_FORMAT for part in self._parts(one, set()))
+            if is_alike and has_secret and one.get("type") != "string":
+                raise UnsupportedType(
+                    "Secrets can't be told apart from the other types in this union. Use models with a field such as "
+                    '`kind: Literal["..."]`, and write `Annotated[A | B, Field(discriminator="kind")]`.'
                 )
 
     def str_schema(self, schema: Any) -> Schema:
@@ -577,8 +583,9 @@ def _is_private_only(cls: type) -> bool:
 
 def tidy_defaults(schema: Schema) -> None:
     """Normalizes all defaults and examples, and removes those that are invalid or contain secrets."""
-    root = Node({}, schema.get("$defs", {}))
+    root = Node.at_root({"$defs": schema.get("$defs", {})})
     for part in subschemas(schema):
+        root.shared_types.clear()  # They have copies of the earlier defaults.
         if "default" in part and (defaults := _valid_values([part.pop("default")], root.child(part))):
             part["default"] = defaults[0]
         if "examples" in part and (examples := _valid_values(part.pop("examples"), root.child(part))):

@@ -234,28 +234,45 @@ def subschemas(schema: Any) -> Iterator[Schema]:
     yield schema
 
 
+_REFERENCE = re.compile(r'"#/\$defs/([^"]+)"')
+_MAX_TRAIL = 2
+
+
+def _cyclic(definitions: Mapping[str, Any]) -> frozenset[str]:
+    """Returns the names of the definitions that contain themselves, directly or through others."""
+    contained = {name: set(_REFERENCE.findall(json.dumps(each, default=str))) for name, each in definitions.items()}
+    for name, names in contained.items():
+        for others in contained.values():
+            if name in others:
+                others |= names
+    return frozenset(name for name, names in contained.items() if name in names)
+
+
 @dataclass(frozen=True)
 class Node:
     """A part of a JSON Schema, with its `$ref` resolved.
 
     Attributes:
-        trail: All references followed so far.
-        is_recursive: Whether one of them was followed twice, so the type is recursive.
+        cyclic: The names of the definitions that contain themselves.
+        trail: Those of them that contain this node.
+        is_recursive: Whether it's a deeper level of a recursive type. Forms and examples only expand it on demand.
         is_initial: Whether it parses a form's initial value, which may be incomplete.
-        recursive_types: The field types that all levels of a recursive value share.
+        shared_types: The field types of references. All uses of a reference share one.
     """
 
     schema: Mapping[str, Any]
     definitions: Mapping[str, Any] = field(repr=False)
+    cyclic: frozenset[str]
     label: str = ""
     trail: frozenset[str] = frozenset()
     is_recursive: bool = False
     is_initial: bool = False
-    recursive_types: dict[object, Any] = field(default_factory=dict, repr=False, compare=False)
+    shared_types: dict[object, Any] = field(default_factory=dict, repr=False, compare=False)
 
     @classmethod
     def at_root(cls, schema: Mapping[str, Any], *, is_initial: bool = False) -> Node:
-        return cls({}, schema.get("$defs", {}), is_initial=is_initial).child(schema)
+        definitions = schema.get("$defs", {})
+        return cls({}, definitions, _cyclic(definitions), is_initial=is_initial).child(schema)
 
     def __getitem__(self, keyword: str) -> Any:
         return self.schema[keyword]
@@ -284,11 +301,13 @@ class Node:
         for _ in range(20):
             if "$ref" not in raw:
                 break
-            reference = str(raw["$ref"])
+            reference = str(raw["$ref"]).rpartition("/")[2]
             rest = {keyword: content for keyword, content in raw.items() if keyword != "$ref"}
-            raw = {**self.definitions.get(reference.rpartition("/")[2], {}), **rest}
-            is_recursive = is_recursive or reference in trail
-            trail |= {reference}
+            raw = {**self.definitions.get(reference, {}), **rest}
+            if reference in self.cyclic:
+                # Models that contain each other can be nested in millions of ways, so don't keep track of all.
+                is_recursive = is_recursive or reference in trail or len(trail) >= _MAX_TRAIL
+                trail = self.cyclic if is_recursive else trail | {reference}
         return replace(
             self, schema=raw, label=label or str(raw.get("title", "")), trail=trail, is_recursive=is_recursive
         )
@@ -429,7 +448,6 @@ def _is_valid(validator: SchemaValidator, value: object) -> bool:
 _SECONDS = 0.5
 """CPU time for matching all of an answer's patterns for Python's `re`."""
 
-_MAX_FIELD_TYPES = 50_000
 _FORMAT_SECONDS = 4.0
 """CPU time for reading all texts with a format. One crafted email address takes as long as fifty normal ones."""
 
@@ -452,7 +470,6 @@ class _Validation:
     def __init__(self) -> None:
         self.child: subprocess.Popen[str] | None = None
         self.values = 0
-        self.field_types = 0
         self.format_seconds = 0.0
 
     def match(self, pattern: str, flags: int, text: str) -> bool:
@@ -511,15 +528,6 @@ def read_in_time(read: Callable[[str], T], text: str) -> T:
 def extra_values(value: object) -> int:
     """How many extra values a default or choice counts as. It comes from the schema, so it's free to send."""
     return count_parts(value) - 1 + len(json.dumps(value, ensure_ascii=False).encode(errors="replace")) // 32
-
-
-def count_field_type() -> None:
-    """Counts a new field type against the limit. Models that contain each other can be nested in millions of ways."""
-    validation = _current.get()
-    if validation is not None:
-        validation.field_types += 1
-        if validation.field_types > _MAX_FIELD_TYPES:
-            raise BodyTooLarge("The answer is nested in too many different ways. Send a simpler one.")
 
 
 def count_values(count: int) -> None:

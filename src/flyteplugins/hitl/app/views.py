@@ -268,7 +268,9 @@ def _format_value(form: Form, value: JsonValue) -> FormattedValue:
         return replace(words, label=truncate(words.label), text=text, parts=tuple(map(shortened, words.parts)))
 
     # Reviews and tables have short summaries, however many values they have.
-    words = shortened(form.format(value if form.kind in ("review", "frame") else first_values(value, budget)))
+    if form.kind not in ("review", "frame"):
+        value = first_values(form.mask_secrets(value), budget)  # A union that is cut off may not find its secrets.
+    words = shortened(form.format(value))
     if next(budget, None) is not None:
         return words
     note = FormattedValue(text=f"… Only the first {_MAX_VALUES:,} values are shown.")
