@@ -12,7 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import cli
 from tests.support.sites import LocalApp
+from tests.support.stores import read_objects
 
 SCRIPT = """
 import asyncio, json, multiprocessing, sys
@@ -100,6 +102,36 @@ def test_asking_works_if_the_parent_only_imported_the_package(tmp_path: Path) ->
     assert found.pop("new_event").startswith("EventTimedOut: Nobody answered")
     assert found.pop("new_event.aio").startswith("Event(name='child'")
     assert found == {"edit": "7", "edit.aio": "7", "review": "[True]", "review.aio": "[True]"}
+
+
+KILLED = """
+import os, sys
+import flyteplugins.hitl as hitl
+
+event = hitl.new_event("parent", data_type=int)
+started, has_started = os.pipe()
+if os.fork():
+    os.read(started, 1)
+else:
+    os.write(has_started, b".")
+    sys.stdin.read()
+os._exit(0)
+"""
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no forks.")
+def test_a_fork_does_not_keep_the_questions_of_a_killed_script_open(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store = str(tmp_path / "store")
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("FLYTE_HITL_STORE", store)
+    with subprocess.Popen([sys.executable, "-c", KILLED], stdin=subprocess.PIPE) as script:
+        assert script.wait(120) == 0
+        told = cli.hitl("answer", "parent", "8", store=store)
+
+    assert told.code != 0, told
+    assert b"run_ended" in b"".join(read_objects(f"{store}/responses").values())
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no forks.")

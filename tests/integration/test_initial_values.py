@@ -24,6 +24,7 @@ from flyte.syncify import syncify
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 from pydantic import (
+    AfterValidator,
     AliasChoices,
     AwareDatetime,
     BaseModel,
@@ -324,6 +325,91 @@ def test_rows_of_a_decision_keep_hidden_data(ending: str, app: LocalApp) -> None
     assert sources(review.wait()[1][0]) == [(9, "page 2.5"), (8, "page 3.5")]
 
 
+@dataclass
+class Grant:
+    rights: list[Literal["read", "write", "admin"]]
+
+
+def test_checkboxes_can_start_in_any_order() -> None:
+    event = ask(Grant, Grant(["admin", "read"]))
+    form = FilledForm(event)
+    form.pairs.remove(("value.rights", "admin"))
+    form.send()
+
+    assert event.wait() == Grant(["read"])
+    assert send_unchanged(Grant, Grant(["admin", "read"])) == Grant(["admin", "read"])
+
+
+@pytest.mark.parametrize(("typed", "expected"), [("0.5", [0.5, 1, 3]), ("9", [1, 3, 9])])
+def test_rows_keep_hidden_data_if_a_validator_sorts_them(typed: str, expected: list[float]) -> None:
+    by_score = AfterValidator(lambda scores: sorted(scores, key=lambda each: each.score))
+
+    got = send_edited(Annotated[list[Score], by_score], pages(3, 2, 1), {"value.1.score": typed})
+
+    assert sources(got) == [(each, "unknown" if each == float(typed) else f"page {each}") for each in expected]
+
+
+def test_the_right_row_is_removed_if_a_validator_changes_and_sorts_them() -> None:
+    event = ask(Annotated[list[str], AfterValidator(lambda tags: sorted(map(str.lower, tags)))], ["B", "A"])
+    FilledForm(event).press("remove:value:1").send()
+
+    assert event.wait() == ["b"]
+
+
+def test_a_row_keeps_hidden_data_if_it_is_changed_to_look_like_another() -> None:
+    assert sources(send_edited(list[Score], pages(1, 2), {"value.0.score": "2"})) == [(2, "page 1"), (2, "page 2")]
+
+
+def test_each_decision_is_compared_with_its_own_suggestion() -> None:
+    first, second = Line(Decimal(2), 1), Line(Decimal(2), 3)
+    event = hitl.new_review(["a", "b", "c"], data_type=Line, initial=[first, second, None], idempotency_key=uuid4().hex)
+    answer_with_json(event, [{"price": "2", "quantity": 3}] * 3)
+
+    assert [each.total for each in event.wait()] == [Decimal(6)] * 3
+    assert [each.line_id for each in event.wait()[:2]] == [first.line_id, second.line_id]
+
+
+@dataclass
+class Order:
+    price: float
+    due: datetime
+    note: str
+    order_id: UUID = field(default_factory=uuid4, init=False)
+    status: str = field(default="new", init=False)
+    total: float = field(default=0, init=False)
+
+    def __post_init__(self) -> None:
+        self.total = 2 * self.price
+
+
+def test_filling_in_a_missing_value_only_changes_what_depends_on_it() -> None:
+    order = Order(float("nan"), datetime(2026, 1, 1, 22, tzinfo=ZoneInfo("America/New_York")), "a\r\nb")
+    order.status = "checked"
+
+    got = send_edited(Order, order, {"value.price": "10"})
+
+    assert repr(vars(got)) == repr(vars(order) | {"price": 10.0, "total": 20.0})
+
+
+Email = Annotated[str, AfterValidator(str.lower)]
+
+
+class Customer(BaseModel):
+    email: Email
+    balance: float
+    tags: list[str]
+
+
+def test_a_dict_does_not_bypass_the_type_that_it_stands_for() -> None:
+    got = send_unchanged(Customer, {"email": "Ada@Example.org", "balance": Decimal("9.5"), "tags": ("a",)})
+
+    assert repr(got) == repr(Customer(email="ada@example.org", balance=9.5, tags=["a"]))
+
+
+def test_an_edit_counts_even_if_a_validator_would_make_it_too() -> None:
+    assert send_edited(Email, "Ada@Example.org", {"value": "ada@example.org"}) == "ada@example.org"
+
+
 def test_changing_a_value_later_does_not_change_the_answer() -> None:
     value = {"rows": [{"a": 1}]}
     event = ask(dict, value)
@@ -562,8 +648,20 @@ def test_a_naive_value_does_not_change_the_other_types_of_a_union() -> None:
     assert answer == Meeting(at=AWARE)
 
 
-def test_keys_can_be_naive() -> None:
-    assert send_unchanged(dict[datetime, int], {NAIVE: 1}) == {NAIVE: 1}
+@pytest.mark.parametrize("key", [NAIVE, AWARE, AWARE.replace(microsecond=123456)])
+def test_keys_can_be_datetimes(key: datetime) -> None:
+    assert send_unchanged(dict[datetime, int], {key: 1}) == {key: 1}
+
+
+class Window(BaseModel):
+    start: datetime
+    end: datetime | None = None
+
+
+@pytest.mark.parametrize("initial", [Window(start=NAIVE), {"start": NAIVE}])
+def test_an_empty_field_is_naive_if_all_others_are(initial: Any) -> None:
+    got = send_edited(Window, initial, {"value.end": "2026-01-01T10:00"})
+    assert got.end - got.start == timedelta(hours=1)
 
 
 def test_a_review_keeps_naive_suggestions() -> None:

@@ -231,15 +231,6 @@ async def test_an_iterator_that_a_retry_would_show_as_empty_is_rejected(proxy: F
         await hitl.new_event.aio("delete", bool, show={"files": map(str, range(3))})
 
 
-@pytest.mark.parametrize(("method", "folder"), [("HEAD", "/checks/clock"), ("GET", "/responses/")])
-async def test_a_maintenance_page_counts_as_an_outage(proxy: FaultProxy, method: str, folder: str) -> None:
-    proxy.fail(matching(method, folder), Fault.status(200, b"<html>Back soon</html>"))
-    event = await hitl.new_event.aio("deploy", bool)
-
-    assert await event.status.aio() == "pending"
-    assert (await event.cancel.aio()).asked_at.year > 1970
-
-
 async def test_a_restart_does_not_read_all_questions_again_if_one_read_is_refused(
     proxy: FaultProxy, tmp_path: Path
 ) -> None:

@@ -9,18 +9,20 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import httpx
 import obstore
 import pytest
 from connectrpc.code import Code
 from connectrpc.errors import ConnectError
 from flyte._internal.image_cache import ImageCache
 from flyte.io import File
+from matplotlib.figure import Figure
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import AppUnavailable, StoreUnavailable
 from tests.support.flyte_backend import AppService, flyte_backend
 from tests.support.fork_server import run_python
-from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
+from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, fault_proxy, matching
 from tests.support.stores import RunningStore, open_store, use_env
 from tests.support.task_contexts import entered, task_context
 from tests.support.time_limits import shorten
@@ -180,15 +182,67 @@ async def test_a_blocked_loop_holds_up_no_other_question(tmp_path: Path, monkeyp
     await others
 
 
+MAINTENANCE_PAGE = Fault.status(200, b"<html>Back soon</html>")
+
+
+@pytest.mark.parametrize(
+    ("method", "folder"), [("GET", "/checks/create-only"), ("HEAD", "/checks/clock"), ("GET", "/responses/")]
+)
+async def test_a_maintenance_page_counts_as_an_outage(proxy: FaultProxy, method: str, folder: str) -> None:
+    proxy.fail(matching(method, folder), MAINTENANCE_PAGE)
+    event = await hitl.new_event.aio("deploy", bool)
+
+    assert await event.status.aio() == "pending"
+    assert (await event.cancel.aio()).asked_at.year > 1970
+
+
+@pytest.mark.parametrize("is_long", [False, True])
+async def test_a_maintenance_page_does_not_hide_earlier_questions(
+    proxy: FaultProxy, tmp_path: Path, is_long: bool
+) -> None:
+    with entered(task_context(tmp_path)):
+        old = await hitl.new_event.aio("pay", bool, prompt="Pay 100?")
+    proxy.fail(matching("GET", "" if is_long else "prefix="), MAINTENANCE_PAGE, times=1 + 3 * is_long)
+    with entered(task_context(tmp_path)):
+        await hitl.new_event.aio("pay", bool, prompt="Pay 900?")
+
+    assert await old.status.aio() == "replaced"
+
+
+async def test_an_outage_does_not_change_a_plot(proxy: FaultProxy, tmp_path: Path) -> None:
+    async def ask() -> str:
+        figure = Figure(layout="constrained")  # Its layout changes a little each time it is drawn.
+        axes = figure.subplots()
+        figure.colorbar(axes.imshow([[1, 2], [3, 4]]))
+        with entered(task_context(tmp_path)):
+            return (await hitl.new_event.aio("deploy", bool, show=figure)).request_id
+
+    proxy.fail(matching("PUT", "/attachments/"), Fault.status(403))
+    assert await ask() == await ask()
+
+
+async def test_a_known_outcome_is_not_forgotten_if_the_store_says_that_it_is_missing(proxy: FaultProxy) -> None:
+    """A tool call would mistake the approval for a timeout, and ignore the edits."""
+    event = await hitl.new_event.aio("pay", int)
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": 200}
+    await asyncio.to_thread(httpx.post, event.api_url, json=body, timeout=60)
+    assert await event.wait.aio() == 200
+    proxy.fail(matching("GET", "/responses/"), NO_SUCH_KEY, times=100)
+
+    assert await event.status.aio() == "completed"
+
+
 # Flyte
 
 
-async def test_the_first_question_waits_for_flyte(proxy: FaultProxy, tmp_path: Path) -> None:
+# While Flyte restarts, its gateway may reply 401, 403 or 404.
+@pytest.mark.parametrize("code", [Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.PERMISSION_DENIED, Code.UNIMPLEMENTED])
+async def test_the_first_question_waits_for_flyte(proxy: FaultProxy, tmp_path: Path, code: Code) -> None:
     calls = iter(range(1000))
 
     def fail_at_first() -> None:
         if next(calls) < 3:
-            raise ConnectError(Code.UNAVAILABLE, "restarting")
+            raise ConnectError(code, "restarting")
 
     with in_task(tmp_path) as backend:
         backend.on_get = fail_at_first

@@ -131,10 +131,11 @@ def test_models_that_contain_each_other_can_be_nested_in_any_order() -> None:
     kinds = "abcdefgh"
     members = " | ".join(kinds)
     blocks = f"list[Annotated[{members}, Field(discriminator='kind')]]"
-    models = {kind: create_model(kind, kind=(Literal[kind], ...), blocks=(blocks, [])) for kind in kinds}
+    fields: dict[str, Any] = {kind: {"kind": (Literal[kind], ...), "blocks": (blocks, [])} for kind in kinds}
+    models = {kind: create_model(kind, **fields[kind]) for kind in kinds}
     for model in models.values():
         model.model_rebuild(_types_namespace=models)
-    chains: list[JsonValue] = []
+    chains: Any = []
     for order in itertools.islice(itertools.permutations(kinds[1:]), 0, None, 2):
         chains += functools.reduce(lambda inner, kind: [{"kind": kind, "blocks": inner}], order, list[Any]())
     value: JsonValue = {"kind": "a", "blocks": chains}

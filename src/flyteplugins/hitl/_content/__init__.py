@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 import tempfile
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, nullcontext
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,7 @@ from .._storage.objects import is_disk_full
 from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of
 from ..errors import InvalidParameter, StoreUnavailable
-from .attachments import CannotShow, Workspace, is_a
+from .attachments import CannotShow, Draft, Workspace, is_a
 from .converters import CONVERTERS, to_draft, to_show_object
 
 MAX_SHOWN = 50
@@ -29,7 +29,11 @@ _downloads = Slots(6)
 """Limits the temporary copies of remote files, and leaves some threads for other attachments."""
 
 
-async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...]:
+Retry = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]
+"""Makes a call, and repeats it during an outage."""
+
+
+async def store_attachments(show: object, blobs: Blobs, retry: Retry = lambda call: call()) -> tuple[Attachment, ...]:
     """Stores what `new_event(show=...)` was given: one object or a list."""
     is_list = isinstance(show, (list, tuple))
     things: Sequence[Any] = show if isinstance(show, (list, tuple)) else [show]
@@ -43,14 +47,10 @@ async def store_attachments(show: object, blobs: Blobs) -> tuple[Attachment, ...
         parameter = f"`show[{number}]`" if is_list else "`show`"
         try:
             async with _downloads.acquire() if _needs_download(thing) else nullcontext():
-                attachments.append(await _store_attachment(thing, number, blobs))
+                attachments.append(await _store_attachment(thing, number, blobs, retry))
         except CannotShow as error:
             raise InvalidParameter(f"{parameter}: {error}") from None
         except (OSError, ChangedWhileRead) as error:
-            if is_disk_full(error):
-                raise StoreUnavailable(
-                    f"{parameter} needs a temporary file. Free up disk space, or set TMPDIR."
-                ) from None
             reason = "it changed in the meantime" if isinstance(error, ChangedWhileRead) else str(error)
             raise InvalidParameter(
                 f"{parameter} couldn't be read completely: {reason}. Finish writing the file before you show it."
@@ -63,7 +63,9 @@ def _needs_download(thing: Any) -> bool:
     return any(is_a(part, "flyte", "File") and "://" in part.path for part in parts)
 
 
-async def _store_attachment(thing: object, number: int, blobs: Blobs) -> Attachment:
+async def _convert(thing: object, number: int) -> tuple[Any, Draft, ExitStack]:
+    """Returns the object to show, its files, and a context manager that deletes the temporary ones."""
+
     @cache
     def get_folder() -> Path:
         # After a cancellation, the thread may still write here.
@@ -71,14 +73,25 @@ async def _store_attachment(thing: object, number: int, blobs: Blobs) -> Attachm
 
     with ExitStack() as folders:
         workspace = Workspace(get_folder=get_folder, stem=f"shown-{number + 1}")
-        shown = await in_thread(to_show_object, thing, workspace, is_slow=True)
-        _check_labels(shown)
-        draft = await in_thread(to_draft, shown, workspace, is_slow=True)
+        try:
+            shown = await in_thread(to_show_object, thing, workspace, is_slow=True)
+            _check_labels(shown)
+            return shown, await in_thread(to_draft, shown, workspace, is_slow=True), folders.pop_all()
+        except OSError as error:
+            if not is_disk_full(error):
+                raise
+            raise StoreUnavailable("`show` needs a temporary file. Free up disk space, or set TMPDIR.") from None
+
+
+async def _store_attachment(thing: object, number: int, blobs: Blobs, retry: Retry) -> Attachment:
+    # Each step has its own retries. A plot may look different if it's drawn again, which would change the question.
+    shown, draft, folders = await retry(partial(_convert, thing, number))
+    with folders:
         files = []
         for each in draft.files:
-            digest, size = await blobs.put(each.content)
+            digest, size = await retry(partial(blobs.put, each.content))
             files.append(StoredFile(digest=digest, size=size, media_type=each.media_type, file_name=each.file_name))
-        preview = None if draft.preview is None else (await blobs.put(draft.preview))[0]
+        preview = None if draft.preview is None else (await retry(partial(blobs.put, draft.preview)))[0]
     return Attachment(
         kind=draft.kind, title=shown.title, name=shown.name, files=tuple(files), preview=preview, details=draft.details
     )

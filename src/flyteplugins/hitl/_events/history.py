@@ -50,7 +50,7 @@ async def list_requests(store: Store, origin_id: str | None = None) -> list[Requ
         return request if request is not None and request_path(request.request_id) == path else None
 
     folder = _FOLDER if origin_id is None else f"{_FOLDER}/{origin_id}"
-    sizes = {entry["path"]: entry["size"] async for entry in store.backend.list_objects(folder)}
+    sizes = await store.sizes(folder)
     found = await gather_limited((read(path) for path in sizes if sizes[path] <= LARGE_BYTES), _READS_AT_ONCE)
     # On a slow connection, many large reads at once would all time out.
     found += await gather_limited((read(path) for path in sizes if sizes[path] > LARGE_BYTES), 2)

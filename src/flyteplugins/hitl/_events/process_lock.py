@@ -26,7 +26,7 @@ _LEFTOVER_SECONDS = 30 * 24 * 3600.0
 
 @cache
 def process_lock() -> str | None:
-    """Locks a file for as long as this process or a fork of it runs.
+    """Locks a file for as long as this process runs.
 
     Returns:
         The name of the lock, or `None` if files can't be locked here.
@@ -39,7 +39,9 @@ def process_lock() -> str | None:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         _delete_leftovers(path.parent)
         # Stays open, because closing it would remove the lock.
-        fcntl.flock(os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600), fcntl.LOCK_EX)
+        file = open(os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600), "rb", buffering=0)  # noqa: SIM115
+        os.register_at_fork(after_in_child=file.close)  # The workers of a pool may outlive a killed script.
+        fcntl.flock(file, fcntl.LOCK_EX)
     except (OSError, RuntimeError) as error:  # `Path.home` raises a `RuntimeError`.
         logger.info("If this process is killed, its questions stay open until their deadlines: %s", error)
         return None

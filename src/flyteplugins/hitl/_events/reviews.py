@@ -19,7 +19,7 @@ from .._core.concurrency import Slots, gather_limited, in_thread
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
 from .._forms.field_type import FormEntries, PageBudget
-from .._forms.form import Form
+from .._forms.form import Form, rows_by_item
 from .._forms.validation import (
     MAX_CHANGE_PARTS,
     MAX_PATH_BYTES,
@@ -159,12 +159,12 @@ async def changed_suggestions(service: Service, request: Request, response: Resp
     """The decisions that differ from the suggestions."""
     if not response.has_value(request) or not isinstance(response.value, list):
         return ()
-    form = decision_form(request)
+    form, rows = decision_form(request), rows_by_item(response.rows)
     return tuple(
         replace(change, path=".".join(part for part in (str(number), change.path) if part))
         for number, item in enumerate(await service.review_items.items(review_of(request)))
         if item.initial is not None and response.value[number] is not None
-        for change in form.changes(item.initial.value, response.value[number])
+        for change in form.changes(item.initial.value, response.value[number], rows[number])
     )
 
 

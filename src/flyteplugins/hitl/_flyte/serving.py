@@ -32,7 +32,7 @@ from flyteidl2.core import tasks_pb2
 from .._core.concurrency import with_timeout
 from .._core.settings import ENDPOINT_PATTERN, PREFIX, Settings, variable_of
 from .._core.version import __version__
-from .._storage.objects import folder_at, without_secrets
+from .._storage.objects import REFUSED_SECONDS, folder_at, without_secrets
 from .._storage.records import Origin
 from ..errors import AppUnavailable, HitlError, InvalidParameter
 from .context import built_image, current_origin
@@ -59,6 +59,9 @@ _TEMPORARY = (
     *(Code.DEADLINE_EXCEEDED, Code.RESOURCE_EXHAUSTED, Code.UNKNOWN),
 )
 """The errors that Flyte returns while it restarts, or when two tasks make the same call at once."""
+
+_REFUSED = (Code.UNAUTHENTICATED, Code.PERMISSION_DENIED, Code.UNIMPLEMENTED)
+"""HTTP 401, 403 and 404. They are usually permanent, but Flyte's gateway also returns them during a restart."""
 
 _STORE = variable_of("store")
 _ENDPOINT = variable_of("endpoint")
@@ -434,10 +437,11 @@ class ServedApp:
 
     def _serve_error(self, error: ConnectError) -> AppUnavailable:
         reason = " ".join(str(error).split())[:500].rstrip(".") or type(error).__name__
+        seconds = REFUSED_SECONDS if error.code in _REFUSED else 0.0
         return AppUnavailable(
             f"Flyte can't serve the app {app_name(self._store)}: {reason}. If tasks aren't allowed to do that, deploy "
             f"it with `flyte deploy` and {_STORE}, or run it elsewhere and set {_ENDPOINT} to its address.",
-            retry_for_seconds=math.inf if error.code in _TEMPORARY else 0.0,
+            retry_for_seconds=math.inf if error.code in _TEMPORARY else seconds,
         )
 
 

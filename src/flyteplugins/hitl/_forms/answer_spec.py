@@ -8,10 +8,11 @@ import json
 import math
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
-from functools import cached_property
+from functools import cached_property, partial
 from inspect import getattr_static
 from typing import Any, Generic, TypeVar, cast
 
@@ -19,14 +20,14 @@ from pydantic import BaseModel, JsonValue, RootModel, TypeAdapter, ValidationErr
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 from typing_extensions import Self
 
-from .._core.types import KIND, LABELS, CustomType
+from .._core.types import KIND, LABELS
 from .._text import first_line, short_repr, type_of
 from ..errors import InvalidParameter
 from .choices import ChoiceType
 from .containers import key_text
-from .form import Form, Rows, matching_rows
+from .form import Form, Rows, matching_rows, rows_by_item
 from .naive_datetimes import with_naive_datetimes
-from .python_types import Fields, as_python, schema_of, tidy_defaults, to_pydantic_type, type_name
+from .python_types import AnswerSchema, Fields, as_python, schema_of, tidy_defaults, to_pydantic_type, type_name
 from .stable import in_order, with_sorted_sets
 from .validation import (
     ROOT,
@@ -142,7 +143,9 @@ class PydanticSpec(AnswerSpec[T]):
                 baseline = self._validate(given.untouched)
             except Exception:
                 baseline = UNKNOWN
-        return cast(T, self._editor.merge(original, baseline, answer, rows or {}))
+        changed = () if is_untouched else self.changes(value, rows)
+        edits = Edits(rows=rows or {}, paths={each.path for each in changed})
+        return cast(T, self._editor.merge(original, baseline, answer, edits))
 
     def after_deadline(self, value: JsonValue) -> T:
         if self.on_timeout is None or sorted_json(value) != sorted_json(self.on_timeout.json):
@@ -223,6 +226,38 @@ class PydanticSpec(AnswerSpec[T]):
         )
 
 
+@dataclass(frozen=True, kw_only=True)
+class ReviewSpec(PydanticSpec[list[Any]]):
+    """The specification of all decisions of a review. Each is compared with its own suggestion.
+
+    Attributes:
+        allow_partial: Whether `None` means that an item is undecided.
+    """
+
+    decision: PydanticSpec[Any]
+    suggestions: Sequence[ProvidedValue | None]
+    allow_partial: bool
+
+    def from_json(self, value: JsonValue, rows: Rows | None = None) -> list[Any]:
+        if not isinstance(value, list) or len(value) != len(self.suggestions):
+            raise InvalidValue(f"It is not a list of {len(self.suggestions):,} decisions.")
+        by_item = rows_by_item(rows)
+        decisions: list[Any] = []
+        problems: list[ValidationProblem] = []
+        for number, (each, suggestion) in enumerate(zip(value, self.suggestions, strict=True)):
+            spec = replace(self.decision, initial=suggestion)
+            try:
+                decisions.append(None if each is None and self.allow_partial else spec.from_json(each, by_item[number]))
+            except InvalidValue as error:
+                problems += (replace(problem, path=(number, *problem.path)) for problem in error.problems)
+        if problems:
+            raise InvalidValue(*problems)
+        return decisions
+
+    def suggestion(self) -> list[Any]:
+        return [None if each is None else self._editor.copy(each.value) for each in self.suggestions]
+
+
 def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> PydanticSpec[Any]:
     """Specifies an answer of any type that pydantic supports.
 
@@ -242,7 +277,7 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
         schema=schema,
         needs_workflow=generator.needs_workflow,
         _adapter=adapter,
-        _editor=ValueEditor(generator.classes, generator.custom_types),
+        _editor=ValueEditor(generator),
     )
 
 
@@ -315,6 +350,20 @@ _SEQUENCES = (list, tuple, deque)
 _SETS = (set, frozenset)
 
 
+@dataclass(frozen=True, kw_only=True)
+class Edits:
+    """What is known about an answer before pydantic validates it.
+
+    Attributes:
+        paths: The values that a person changed. A validator may make them look unchanged.
+        is_raw: Whether the author's value is part of a `dict` that stands for a model, so nothing has validated it.
+    """
+
+    rows: Rows = field(default_factory=dict)
+    paths: Collection[str] = ()
+    is_raw: bool = False
+
+
 class ValueEditor:
     """Converts the author's values of one type to JSON, and merges a person's edits into them.
 
@@ -322,27 +371,29 @@ class ValueEditor:
     that nobody edited.
     """
 
-    def __init__(self, classes: Mapping[type, Fields], custom_types: Mapping[type, CustomType[Any, Any]]) -> None:
-        self._classes = classes
-        self._custom_types = custom_types
+    def __init__(self, schema: AnswerSchema) -> None:
+        self._classes = schema.classes
+        self._custom_types = schema.custom_types
+        self._may_sort = schema.may_sort
 
-    def to_json(self, value: Any) -> JsonValue:
+    def to_json(self, value: Any, normalize: Callable[[Any], Any] = lambda leaf: leaf) -> JsonValue:
+        convert = partial(self.to_json, normalize=normalize)
         """Converts a value to JSON. Missing numbers and dates, such as `NaN`, become `null`."""
         value = as_python(value)
         custom_type = _by_class(self._custom_types, value)
         if custom_type is not None:
-            return self.to_json(custom_type.to_answer(value))
+            return convert(custom_type.to_answer(value))
         if isinstance(value, RootModel):
-            return self.to_json(value.root)
+            return convert(value.root)
         fields = _by_class(self._classes, value)
         if fields is not None:
             present = ((alias, getattr(value, name, UNKNOWN)) for name, alias in fields.aliases.items())
-            return parse_parts((each for each in present if each[1] is not UNKNOWN), self.to_json)
+            return parse_parts((each for each in present if each[1] is not UNKNOWN), convert)
         if isinstance(value, Mapping):
-            return parse_parts(((self._key(key), part) for key, part in value.items()), self.to_json)
+            return parse_parts(((self._key(key), part) for key, part in value.items()), convert)
         if isinstance(value, (*_SEQUENCES, *_SETS)):
-            return parse_items(in_order(value), self.to_json)
-        return self._scalar_to_json(value)
+            return parse_items(in_order(value), convert)
+        return self._scalar_to_json(normalize(value))
 
     def copy(self, value: Any) -> Any:
         """Copies a value, with Python's numbers and lists in place of NumPy's.
@@ -350,11 +401,11 @@ class ValueEditor:
         Only what forms don't show, such as private attributes, is shared with the original.
         """
         try:
-            return self.merge(value, value, value, {})
+            return self.merge(value, value, value, Edits())
         except RecursionError:
             raise InvalidValue("The value contains itself, or is nested too deeply.") from None
 
-    def merge(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path = (ROOT,)) -> Any:
+    def merge(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path = (ROOT,)) -> Any:
         """Copies the author's value and replaces only what a person edited.
 
         Args:
@@ -363,40 +414,49 @@ class ValueEditor:
         """
         original = as_python(original)
         if _by_class(self._custom_types, answer) is not None:
-            return self._merge_leaf(original, baseline, answer)
+            return self._merge_leaf(original, baseline, answer, edits, path)
         if isinstance(original, RootModel) and isinstance(answer, RootModel):
-            root = self.merge(original.root, getattr(baseline, "root", UNKNOWN), answer.root, rows, path)
+            root = self.merge(original.root, getattr(baseline, "root", UNKNOWN), answer.root, edits, path)
             return _with_attributes(original, {"root": root})
         fields = _by_class(self._classes, answer)
         if fields is not None and (isinstance(original, Mapping) or _by_class(self._classes, original) is fields):
-            return self._merge_object(fields, original, baseline, answer, rows, path)
+            return self._merge_object(fields, original, baseline, answer, edits, path)
         if isinstance(original, Mapping) and isinstance(answer, Mapping):
-            return self._merge_map(original, baseline, answer, rows, path)
+            return self._merge_map(original, baseline, answer, edits, path)
         if isinstance(original, _SETS) and isinstance(answer, _SETS):
+            if edits.is_raw:
+                return answer
             known = {self._text(part): part for part in original}
             parts = original if baseline is answer else [known.get(self._text(part), part) for part in answer]
             return _container_like(original, [self.copy(part) for part in parts])
         if isinstance(original, _SEQUENCES) and isinstance(as_python(answer), _SEQUENCES):
-            return self._merge_list(original, baseline, as_python(answer), rows, path)
-        return self._merge_leaf(original, baseline, answer)
+            return self._merge_list(original, baseline, as_python(answer), edits, path)
+        return self._merge_leaf(original, baseline, answer, edits, path)
 
-    def _merge_leaf(self, original: Any, baseline: Any, answer: Any) -> Any:
+    def _merge_leaf(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.
         if hasattr(type(answer), "get_secret_value") and not answer.get_secret_value():
             return original
-        before = original if baseline is UNKNOWN else baseline
-        is_untouched = baseline is answer or self._text(before) == self._text(answer)
-        return original if is_untouched and _is_like(original, as_python(answer)) else answer
+        if edits.paths and format_path(path[1:]) in edits.paths:
+            return answer
+        before = original if baseline is UNKNOWN or edits.is_raw else baseline
+        is_untouched = before is answer or self._text(before) == self._text(answer)
+        return original if is_untouched and _is_like(original, as_python(answer), edits) else answer
 
-    def _merge_object(self, fields: Fields, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
-        parts = {}
+    def _merge_object(self, fields: Fields, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
+        parts, edits = {}, replace(edits, is_raw=isinstance(original, Mapping))
         for name, alias in fields.aliases.items():
             mine, part = _member(original, name, alias), getattr(answer, name, UNKNOWN)
             if mine is not UNKNOWN and part is not UNKNOWN:
-                parts[name] = self.merge(mine, getattr(baseline, name, UNKNOWN), part, rows, (*path, alias))
+                parts[name] = self.merge(mine, getattr(baseline, name, UNKNOWN), part, edits, (*path, alias))
         if not isinstance(original, type(answer)):
             return _with_attributes(answer, parts)
-        merged = _with_attributes(original, {**parts, **_computed_attributes(fields, original, baseline, answer)})
+        computed = {}
+        if baseline is not UNKNOWN:
+            computed = _computed_attributes(fields, original, baseline, answer)
+        elif any(self._text(part) != self._text(getattr(original, name)) for name, part in parts.items()):
+            computed = _attributes_without_defaults(fields, answer)
+        merged = _with_attributes(original, {**parts, **computed})
         if original is not answer:
             _drop_caches(merged)
         if isinstance(merged, BaseModel) and isinstance(answer, BaseModel):
@@ -407,7 +467,7 @@ class ValueEditor:
                 merged.model_extra.update(answer.model_extra)
         return merged
 
-    def _merge_map(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
+    def _merge_map(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         keys: dict[str, Any] = {}
         for key in original:
             if (other := keys.setdefault(self._key(key), key)) is not key:
@@ -422,29 +482,46 @@ class ValueEditor:
                 parts[key] = part
                 continue
             mine = keys[text]
-            edited = self.merge(original[mine], before.get(text, UNKNOWN), part, rows, (*path, text))
-            parts[as_python(mine) if isinstance(key, str) or _is_like(mine, key) else key] = edited
+            edited = self.merge(original[mine], before.get(text, UNKNOWN), part, edits, (*path, text))
+            is_own_key = (isinstance(key, str) and not edits.is_raw) or _is_like(mine, key, edits)
+            parts[as_python(mine) if is_own_key else key] = edited
         return _container_like(original, parts)
 
-    def _merge_list(self, original: Any, baseline: Any, answer: Any, rows: Rows, path: Path) -> Any:
-        before = baseline
-        if not isinstance(baseline, _SEQUENCES) or len(baseline) != len(original):
-            before = [UNKNOWN] * len(original)
-        if before is answer:
-            sources: Sequence[int | None] = range(len(original))
+    def _merge_list(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
+        rows = edits.rows.get(format_path(path))
+        if original is answer:
+            matches = [(part, part, part) for part in original]
         else:
-            texts = [self._text(mine if part is UNKNOWN else part) for mine, part in zip(original, before, strict=True)]
-            new_texts = list(map(self._text, answer))
-            matching = list(zip(matching_rows(texts, new_texts, rows.get(format_path(path))), new_texts, strict=True))
-            known = set(texts)
-            # A validator may have sorted the rows.
-            is_sorted = any(text in known and (row is None or texts[row] != text) for row, text in matching)
-            sources = [None if row is None or (is_sorted and texts[row] != text) else row for row, text in matching]
+            matches = self._match_rows(original, baseline, answer, rows, is_raw=edits.is_raw)
         parts = [
-            part if row is None else self.merge(original[row], before[row], part, rows, (*path, number))
-            for number, (row, part) in enumerate(zip(sources, answer, strict=True))
+            part if mine is UNKNOWN else self.merge(mine, before, part, edits, (*path, number))
+            for number, (mine, before, part) in enumerate(matches)
         ]
-        return _container_like(original if _is_like(original, answer) else answer, parts)
+        return _container_like(original if _is_like(original, answer, edits) else answer, parts)
+
+    def _match_rows(
+        self, original: Any, baseline: Any, answer: Any, rows: Sequence[int | None] | None, *, is_raw: bool
+    ) -> list[tuple[Any, Any, Any]]:
+        """Returns the original, the baseline and the answer of each row. The first two may be `UNKNOWN`."""
+        own_texts, new_texts = list(map(self._text, original)), list(map(self._text, answer))
+        before, texts = [UNKNOWN] * len(original), own_texts
+        if isinstance(baseline, _SEQUENCES) and len(baseline) == len(original):
+            before, texts = list(baseline), list(map(self._text, baseline))
+            # Checkboxes have the order of their options, and a validator may have sorted the rows.
+            places = matching_rows(texts, own_texts, None)
+            is_moved = any(place not in (None, number) for number, place in enumerate(places))
+            if is_moved or (self._may_sort and texts != new_texts):
+                before = [UNKNOWN if place is None else before[place] for place in places]
+                if texts == new_texts and not is_raw and None not in places:
+                    return list(zip(original, before, before, strict=True))  # Unchanged, so keep the author's order.
+                texts = own_texts
+        sources = matching_rows(texts, new_texts, rows)
+        if self._may_sort and _are_sorted(texts, new_texts, sources):
+            sources = matching_rows(texts, new_texts, None)
+        return [
+            (UNKNOWN, UNKNOWN, part) if row is None else (original[row], before[row], part)
+            for row, part in zip(sources, answer, strict=True)
+        ]
 
     def _scalar_to_json(self, value: Any) -> JsonValue:
         if isinstance(value, float):
@@ -472,7 +549,7 @@ class ValueEditor:
     def _text(self, value: Any) -> str:
         """Returns a text that is equal for values that look the same in a form."""
         try:
-            return sorted_json(self.to_json(value))
+            return sorted_json(self.to_json(value, _as_in_a_form))
         except ValueError:
             return f"{type(value).__name__} {id(value)}"
 
@@ -487,9 +564,25 @@ def _member(original: Any, name: str, alias: str) -> Any:
     return getattr(original, name, UNKNOWN)
 
 
-def _is_like(original: Any, answer: Any) -> bool:
+def _is_like(original: Any, answer: Any, edits: Edits) -> bool:
     """Whether the author's value has the requested type, rather than only the JSON form of it."""
-    return answer is None or isinstance(original, type(answer)) or type(original) not in _JSON_TYPES
+    return answer is None or isinstance(original, type(answer)) or not (edits.is_raw or type(original) in _JSON_TYPES)
+
+
+def _as_in_a_form(leaf: Any) -> Any:
+    """Removes what a form doesn't keep: time zones, kinds of line breaks, and the difference between 1 and 1.0."""
+    if isinstance(leaf, datetime) and leaf.utcoffset() is not None:
+        with suppress(OverflowError):
+            return leaf.astimezone(timezone.utc)
+    if isinstance(leaf, float) and leaf.is_integer():
+        return int(leaf)
+    return _as_in_a_text_area(leaf) if type(leaf) is str else leaf
+
+
+def _are_sorted(before: Sequence[str], after: Sequence[str], sources: Sequence[int | None]) -> bool:
+    """Whether an initial row is somewhere else than the form said."""
+    in_place = {text for row, text in zip(sources, after, strict=True) if row is not None and before[row] == text}
+    return bool(set(before) & set(after) - in_place)
 
 
 def _with_attributes(value: Any, attributes: Mapping[str, Any]) -> Any:
@@ -517,14 +610,24 @@ def _computed_attributes(fields: Fields, original: Any, baseline: Any, answer: A
     An attribute counts as computed if the class reproduces the author's value, but computes another one for the
     answer. An ID that is random for each object keeps the author's value.
     """
-    if baseline is UNKNOWN:
-        return {}
     mine, before, after = _state(original), _state(baseline), _state(answer)
     shared = (mine.keys() & before.keys() & after.keys()) - fields.aliases.keys()
     return {
         name: after[name]
         for name in shared
         if not _equal(before[name], after[name]) and (fields.has_more_input or _equal(mine[name], before[name]))
+    }
+
+
+def _attributes_without_defaults(fields: Fields, answer: Any) -> dict[str, Any]:
+    """Returns attributes that the class has probably computed. For an invalid initial value, nothing says for sure."""
+    declared = getattr(answer, "__private_attributes__", None) or getattr(answer, "__dataclass_fields__", {})
+    return {
+        name: value
+        for name, value in _state(answer).items()
+        if name not in fields.aliases
+        and not callable(getattr(declared.get(name), "default_factory", None))
+        and not _equal(getattr(declared.get(name), "default", UNKNOWN), value)
     }
 
 

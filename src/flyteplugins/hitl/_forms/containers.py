@@ -7,6 +7,7 @@ import re
 from abc import abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 from functools import cached_property
@@ -29,7 +30,7 @@ from .field_type import (
     nested_name,
     outline_of,
 )
-from .scalars import parse_datetime, parse_duration, validate_unicode
+from .scalars import ClockType, parse_datetime, parse_duration, validate_unicode
 from .validation import (
     InvalidValue,
     Node,
@@ -534,7 +535,10 @@ class MapType(RowsType):
         return self.key.field(key), self.item.field(row.inside(_VALUE, path, "Value"))
 
     def row_entries(self, step: str | int, part: JsonValue, row: str) -> Iterator[Pair]:
-        yield nested_name(row, _KEY), str(step)
+        if isinstance(self.key, ClockType):
+            yield from self.key.entries(step, nested_name(row, _KEY))
+        else:
+            yield nested_name(row, _KEY), str(step)
         yield from super().row_entries(step, part, row)
 
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
@@ -546,7 +550,13 @@ class MapType(RowsType):
                 raise InvalidValue("The name is empty. Type one, or remove the row.")
             return self.item.parse_form(entries, self.value_name(row))
 
-        return self._parse_entries(((_typed_key(entries, row), row) for row in rows), parse)
+        def key_of(row: str) -> str:
+            if isinstance(self.key, ClockType):  # Its input has neither a time zone nor microseconds.
+                with suppress(InvalidValue):
+                    return str(self.key.parse_form(entries, nested_name(row, _KEY)))
+            return _typed_key(entries, row)
+
+        return self._parse_entries(((key_of(row), row) for row in rows), parse)
 
     def parse_json(self, value: object) -> JsonValue:
         content = as_object(value)

@@ -76,6 +76,16 @@ def matching_rows(
     return [places[text].popleft() if text in certain else None for text in after]
 
 
+def rows_by_item(rows: Rows | None) -> Mapping[int, Rows]:
+    """Splits the rows of a review's answer into those of each decision. Items without rows get an empty mapping."""
+    found: defaultdict[int, dict[str, Sequence[int | None]]] = defaultdict(dict)
+    for path, origins in (rows or {}).items():
+        number, dot, rest = path.removeprefix(f"{ROOT}.").partition(".")
+        if number.isdecimal():
+            found[int(number)][ROOT + dot + rest] = origins
+    return found
+
+
 _UNKNOWN_ROW = "u"
 """Starts the name of a row that a program sent. It may or may not be one of the initial rows."""
 

@@ -22,30 +22,37 @@ _DATETIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\
 def with_naive_datetimes(schema: Schema, *values: JsonValue) -> Schema:
     """Returns the schema with `naive-date-time` wherever one of the values has a time without a zone.
 
+    If no value has a zone, empty fields have none either. Otherwise, the author couldn't compare a start with an end.
+
     Raises:
         InvalidValue: The values have both kinds of time for the same field.
     """
     changed = deepcopy(schema)
     found = [each for value in values for each in _datetimes(changed, changed.get("$defs", {}), value)]
+    kinds = {has_zone for _, has_zone in found} - {None}
     for field, has_zone in found:
-        if not has_zone:
+        if has_zone is False or kinds == {False}:
             field["format"] = "naive-date-time"
     if any(has_zone and field["format"] == "naive-date-time" for field, has_zone in found):
         raise InvalidValue("Some datetimes have a time zone and others don't, but a field only takes one kind.")
     return changed
 
 
-def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tuple[Schema, bool]]:
-    """Yields the schema of each plain `datetime` in a value, and whether it has a time zone."""
+def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tuple[Schema, bool | None]]:
+    """Yields the schema of each plain `datetime` in a value, and whether it has a time zone; `None` if it's empty."""
     if not isinstance(schema, dict):
         return
     if "$ref" in schema:
         yield from _datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
-    if schema.get("format") == "date-time" and AWARE not in schema and (match := _DATETIME.fullmatch(str(value))):
-        yield schema, bool(match["zone"])
+    if schema.get("format") == "date-time" and AWARE not in schema:
+        if match := _DATETIME.fullmatch(str(value)):
+            yield schema, bool(match["zone"])
+        elif value is None and not any(keyword.startswith("format") for keyword in schema.keys() - {"format"}):
+            yield schema, None  # Unless it has limits, which may have a zone.
     for variant in _variants(schema, value):
         yield from _datetimes(variant, definitions, value)
-    for name, each in value.items() if isinstance(value, dict) else ():
+    empty = {name: None for name, each in schema.get("properties", {}).items() if each.get("default") is None}
+    for name, each in (empty | value).items() if isinstance(value, dict) else ():
         yield from _datetimes(schema.get(KEYS), definitions, name)
         member = schema.get("properties", {}).get(name, schema.get("additionalProperties"))
         yield from _datetimes(member, definitions, each)

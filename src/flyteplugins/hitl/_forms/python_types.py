@@ -134,6 +134,7 @@ class AnswerSchema(GenerateJsonSchema):
 
     Attributes:
         needs_workflow: Whether the type has checks that the schema doesn't express.
+        may_sort: Whether one of them gets a list, and so could change its order.
     """
 
     # A default that JSON can't express is left to the type: the field is optional.
@@ -141,7 +142,7 @@ class AnswerSchema(GenerateJsonSchema):
 
     def __init__(self) -> None:
         super().__init__()
-        self.needs_workflow = False
+        self.needs_workflow = self.may_sort = False
         self.classes: dict[type, Fields] = {}
         self.custom_types: dict[type, CustomType[Any, Any]] = {}
         self._fields = Fields({})
@@ -174,6 +175,10 @@ class AnswerSchema(GenerateJsonSchema):
         )
         if _has_hidden_rules(schema, answer) or (limits_text and inherits_limits) or is_strict_url:
             self.needs_workflow = True
+        if schema["type"].startswith("function-") or (schema.get("post_init") and not _is_private_only(schema["cls"])):
+            self.may_sort |= any(
+                each["type"] in ("list", "tuple", "definition-ref") for each in _core_parts(schema, {})
+            )
         custom_type = (schema.get("metadata") or {}).get(CUSTOM_TYPE)
         if custom_type is not None:
             self.custom_types[custom_type.python_type] = custom_type

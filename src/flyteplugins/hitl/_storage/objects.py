@@ -440,8 +440,8 @@ _FIX_PERMISSIONS = (
 )
 _FIX_TLS = f"Nothing was lost. Correct {_SERVER}, or make this machine trust the certificate."
 
-_REFUSED_SECONDS = 90.0
-"""How long a store may reject us before we give up. New credentials and restarts may take a minute."""
+REFUSED_SECONDS = 90.0
+"""How long a server may reject us before we give up. New credentials and restarts may take a minute."""
 
 
 @dataclass(frozen=True)
@@ -465,30 +465,30 @@ _CAUSES = (
         r"status code: 404|NoSuchBucket|ContainerNotFound",
         "there is no such bucket or container",
         f"Nothing was lost. Create it, or correct {_SERVER}.",
-        _REFUSED_SECONDS,
+        REFUSED_SECONDS,
     ),
     _Cause(
         r"token request|/latest/api/token|/metadata/identity/oauth2/token",
         "no credentials were found",
         _FIX_PERMISSIONS,
-        _REFUSED_SECONDS,
+        REFUSED_SECONDS,
     ),
     _Cause(
         r"redirect without LOCATION|AuthorizationHeaderMalformed",
         "the bucket is in another region",
         f"Nothing was lost. Set AWS_REGION to the region of the bucket, such as eu-west-1, or correct {_ADDRESS}.",
-        _REFUSED_SECONDS,
+        REFUSED_SECONDS,
     ),
-    _Cause(r"ExpiredToken", "the credentials of this process have expired", _FIX_PERMISSIONS, _REFUSED_SECONDS),
-    _Cause(r"status code: 40[13]", "this process doesn't have permission", _FIX_PERMISSIONS, _REFUSED_SECONDS),
+    _Cause(r"ExpiredToken", "the credentials of this process have expired", _FIX_PERMISSIONS, REFUSED_SECONDS),
+    _Cause(r"status code: 40[13]", "this process doesn't have permission", _FIX_PERMISSIONS, REFUSED_SECONDS),
     _Cause(r"failed to lookup address", "its server's host name can't be resolved"),
     _Cause(r"ConnectionRefused", "its server refused the connection"),
-    _Cause(r"InvalidCertificate", "the certificate of its server is not trusted", _FIX_TLS, _REFUSED_SECONDS),
+    _Cause(r"InvalidCertificate", "the certificate of its server is not trusted", _FIX_TLS, REFUSED_SECONDS),
     _Cause(
         r"InvalidContentType",
         "its server doesn't support TLS, or the address should start with http://",
         _FIX_TLS,
-        _REFUSED_SECONDS,
+        REFUSED_SECONDS,
     ),
     _Cause(
         r"http://.*builder error",

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol
 
 from .._core.concurrency import Slots, in_thread, jitter, store_slot, with_timeout
 from ..errors import DamagedRecord, StoreRefused, StoreUnavailable
-from .objects import RETRY_PAUSES, Backend, ObjectExists
+from .objects import REFUSED_SECONDS, RETRY_PAUSES, Backend, ObjectExists
 from .records import LARGE_BYTES, Record, RecordT, StoreCheck
 
 if TYPE_CHECKING:
@@ -25,6 +25,11 @@ logger = logging.getLogger("flyteplugins.hitl")
 
 _CHECK_PATH = "checks/create-only.json"
 _PROBE_WRITERS = 4
+
+_NOT_A_STORE = (
+    "this address belongs to something other than an object store: check FLYTE_HITL_STORE and the address of the "
+    "store's server, such as AWS_ENDPOINT_URL"
+)
 
 _SYNC_SECONDS = 300.0
 """How long a measured difference is trusted."""
@@ -146,8 +151,11 @@ class Store:
         if content is None:
             return None
         shown = self.backend.display_path(path)
-        if self._is_checked and self.backend.folder is None and content[:100].lstrip().startswith(b"<"):
-            raise StoreUnavailable(f"The store sent a web page instead of {shown}. Check that its server is running.")
+        if self.backend.folder is None and content[:100].lstrip().startswith(b"<"):
+            raise StoreUnavailable(
+                f"The store sent a web page instead of {shown}. Its server is down, or {_NOT_A_STORE}.",
+                math.inf if self._is_checked else REFUSED_SECONDS,
+            )
 
         def parse() -> RecordT:
             record = kind.from_bytes(content, shown)
@@ -175,6 +183,18 @@ class Store:
         if self.backend.folder is None and not await self.exists(_CHECK_PATH):
             raise StoreUnavailable(f"The store {self.url} suddenly seems empty. Check that its server is running.")
         return await self.read(path, kind)
+
+    async def sizes(self, folder: str) -> dict[str, int]:
+        """Returns the size of each object below a folder, by its path.
+
+        A gateway's maintenance page looks like an empty listing, so this makes sure that the store is up.
+        """
+        sizes = {entry["path"]: entry["size"] async for entry in self.backend.list_objects(folder)}
+        if sizes or self.backend.folder is not None or not self._is_checked:
+            return sizes
+        if await self.read(_CHECK_PATH, StoreCheck) is None:
+            await self._record_check()  # The store was emptied, or its server is restarting and this fails.
+        return {entry["path"]: entry["size"] async for entry in self.backend.list_objects(folder)}
 
     async def exists(self, path: str) -> bool:
         return await self.backend.get(path) is not None
@@ -208,16 +228,16 @@ class Store:
             earlier = await self.read(_CHECK_PATH, StoreCheck)
         except DamagedRecord:
             raise DamagedRecord(
-                f"{self.backend.display_path(_CHECK_PATH)} isn't valid. If there is no such object, this address "
-                "belongs to something other than an object store: check FLYTE_HITL_STORE and the address of the "
-                "store's server, such as AWS_ENDPOINT_URL. If there is one, delete it, "
-                "and this package will write it again."
+                f"{self.backend.display_path(_CHECK_PATH)} isn't valid. If there is no such object, {_NOT_A_STORE}. "
+                "If there is one, delete it, and this package will write it again."
             ) from None
         if earlier is None:
             await self.probe()
-            result = StoreCheck(nonce=new_nonce(), create_only=True, checked_at=SystemClock().now())
-            await self.create(_CHECK_PATH, result)
+            await self._record_check()
         self._is_checked = True
+
+    async def _record_check(self) -> None:
+        await self.create(_CHECK_PATH, StoreCheck(nonce=new_nonce(), create_only=True, checked_at=SystemClock().now()))
 
     async def check_writable(self, size: int = 1, *, max_age_seconds: float = 0.0) -> None:
         """Writes an object and removes it.

@@ -20,7 +20,7 @@ from typing import Any, Generic, TypeVar
 from pydantic import BaseModel, JsonValue
 from pydantic_core import PydanticSerializationError, to_json, to_jsonable_python
 
-from .._content import store_attachments
+from .._content import Retry, store_attachments
 from .._core.concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
 from .._core.event import Event, Labels
 from .._core.settings import Settings
@@ -32,7 +32,7 @@ from .._events.reviews import changed_suggestions, chunk_refs, split_items
 from .._events.service import Service
 from .._events.uploads import store_table
 from .._flyte import context
-from .._forms.answer_spec import AnswerSpec, ProvidedValue, spec_for
+from .._forms.answer_spec import AnswerSpec, ProvidedValue, PydanticSpec, ReviewSpec, spec_for
 from .._forms.containers import review_schema
 from .._forms.form import check_sendable
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
@@ -75,7 +75,7 @@ _asking = Slots(64)
 """Questions with the same key take turns, so that each finds the one that it replaces."""
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass(kw_only=True, eq=False)
 class WaitableRequest(Generic[T]):
     """A request and how to wait for it. Does the work of `Event`."""
 
@@ -84,6 +84,7 @@ class WaitableRequest(Generic[T]):
     runtime: Runtime
     interval: float
     validate: Validate | None
+    _final_status: Status | None = None
 
     @property
     def request(self) -> Request:
@@ -105,6 +106,8 @@ class WaitableRequest(Generic[T]):
         return await self._outcome(response)
 
     async def status(self) -> Status:
+        if self._final_status is not None:
+            return self._final_status  # A store that restarts may say that the outcome is missing.
         return await self._retry(lambda: self.runtime.service.status(self.request), "read the status of")
 
     async def _retry(self, work: Callable[[], Awaitable[R]], verb: str) -> R:
@@ -115,6 +118,7 @@ class WaitableRequest(Generic[T]):
         await check_obstore()
         check = self._errors if self.request.question.is_validated else None
         response = await self.runtime.outcome(self.request, self.interval, check)
+        self._final_status = Status(response.status)
         response = await self._without_invalid_decisions(response)
         await self.runtime.show(self.link, response)
         return response
@@ -173,12 +177,10 @@ class WaitableRequest(Generic[T]):
         value = await self._retry(lambda: self.runtime.service.value(self.request, response), "read the answer to")
         if response.status == "timed_out" and not response.is_partial(self.request):
             return self.answer.after_deadline(value)
-        review = self.request.question.review
-        rows = response.rows if review is None else {**(response.rows or {}), ROOT: range(review.count)}
-        if not self.answer.needs_workflow and self.answer.initial is None:
-            return await in_thread(self.answer.from_json, value, rows)
+        if not self.answer.needs_workflow and self.answer.initial is None and self.request.question.review is None:
+            return await in_thread(self.answer.from_json, value)
         # The user's own validators may block or call Flyte, so they can't run on this loop. It may be Flyte's.
-        return await in_daemon_thread(self.answer.from_json, value, rows)
+        return await in_daemon_thread(self.answer.from_json, value, response.rows)
 
     async def _outcome(self, response: Response) -> Outcome[T]:
         return Outcome(
@@ -292,8 +294,7 @@ async def create_event(
         prompt=_validate_text("prompt", prompt, MAX_PROMPT_CHARACTERS),
         data_type=answer.name,
         answer_schema=answer.schema,
-        # The suggestions of a review are stored with its items.
-        initial=None if answer.initial is None or review is not None else Initial(value=answer.initial.json),
+        initial=None if answer.initial is None else Initial(value=answer.initial.json),
         on_timeout=None if answer.on_timeout is None else Fallback(value=answer.on_timeout.json),
         is_validated=check is not None or answer.needs_workflow,
         review=review,
@@ -312,7 +313,9 @@ async def create_event(
         if items or show is not None or table is not None:
             # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
             endpoint = await retry(find_endpoint)
-            question = await retry(partial(_with_content, runtime.service, question, items, show, table))
+            question = await runtime.retries.loop.run(
+                partial(_with_content, runtime.service, retry, question, items, show, table)
+            )
         fingerprint = question.fingerprint()
         occurrence = 1 if key is not None else attempt.count(origin.action, question.name, fingerprint)
         if endpoint is None:
@@ -365,13 +368,13 @@ async def create_event(
 
 
 async def _with_content(
-    service: Service, question: Question, items: Sequence[Items], show: object, table: FrameTable | None
+    service: Service, retry: Retry, question: Question, items: Sequence[Items], show: object, table: FrameTable | None
 ) -> Question:
     """Stores what is shown with a question, and adds references to it."""
     blobs = Blobs(service.store)
-    await service.review_items.put(items)
-    shown = () if show is None else await store_attachments(show, blobs)
-    stored = None if table is None else await store_table(table, blobs)
+    await retry(partial(service.review_items.put, items))
+    shown = () if show is None else await store_attachments(show, blobs, retry)
+    stored = None if table is None else await retry(partial(store_table, table, blobs))
     return question.model_copy(update={"show": shown, "table": stored})
 
 
@@ -549,26 +552,16 @@ def _check_decision(decision: AnswerSpec[Any], allow_partial: bool) -> None:
 
 
 def _review_spec(
-    decision: AnswerSpec[Any], data_type: Any, allow_partial: bool, suggested: Sequence[ProvidedValue | None]
+    decision: PydanticSpec[Any], data_type: Any, allow_partial: bool, suggested: Sequence[ProvidedValue | None]
 ) -> AnswerSpec[Any]:
     list_type: Any = list[data_type | None] if allow_partial else list[data_type]
     schema = review_schema(decision.schema, len(suggested), allow_partial=allow_partial)
-    initial = ProvidedValue(
-        value=[None if each is None else each.value for each in suggested],
-        json=[None if each is None else each.json for each in suggested],
-        untouched=[None if each is None else each.untouched for each in suggested],
-    )
     try:
-        schema = with_naive_datetimes(schema, initial.json)
+        schema = with_naive_datetimes(schema, [each.json for each in suggested if each is not None])
     except InvalidValue as error:
         raise InvalidParameter(f"The suggestions don't match. {error} Give all of them a time zone.") from None
-    return replace(
-        spec_for(list_type, max_characters=1),
-        schema=schema,
-        needs_workflow=decision.needs_workflow,
-        data_type=list_type,
-        initial=initial,
-    )
+    whole = replace(spec_for(list_type, max_characters=1), schema=schema, needs_workflow=decision.needs_workflow)
+    return ReviewSpec(**vars(whole), decision=decision, suggestions=suggested, allow_partial=allow_partial)
 
 
 def _items(
