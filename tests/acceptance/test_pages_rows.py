@@ -66,6 +66,18 @@ def test_sending_waits_until_a_row_is_removed(app: LocalApp, page: Page) -> None
     assert request.wait() == Tour(3, [Stop("Bath", 10), Stop("York", 30)])
 
 
+def test_a_form_can_be_sent_if_its_first_union_was_added(app: LocalApp, page: Page) -> None:
+    request = app.ask(list[Stop | int])
+    app.open(page, request)
+    press(page, "Add entry")
+    page.get_by_role("radio", name="Int").check()
+    page.locator("[id='value.n0.1']").fill("3")
+    send(page)
+
+    expect(accepted(page)).to_be_visible()
+    assert request.wait() == [3]
+
+
 def test_typing_while_a_row_is_added(app: LocalApp, page: Page) -> None:
     request = app.ask(Tour, initial=TOUR)
     app.open(page, request)

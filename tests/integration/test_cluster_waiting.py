@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import operator
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -93,6 +94,23 @@ async def test_an_app_that_fails_to_start_ends_all_waits(backend: AppService) ->
     ):
         assert text in str(ended[0])
     assert await events[0].status.aio() == "pending"
+
+
+async def test_an_app_may_fail_for_a_moment_after_a_slow_start(
+    backend: AppService, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, failing_app=3.0)
+    backend.becomes = lambda ticks: DEPLOYING
+    event = await ask()
+    waiting = asyncio.ensure_future(event.wait.aio())
+    await asyncio.sleep(3.1)
+    states = iter([FAILED] * 2)
+    backend.becomes = lambda ticks: next(states, DEPLOYING)
+    while operator.length_hint(states) and not waiting.done():
+        await asyncio.wait({waiting}, timeout=0.1)
+    answer(event)
+
+    assert await waiting is True
 
 
 async def error_of_waiting() -> str:

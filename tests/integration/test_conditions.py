@@ -289,6 +289,16 @@ def test_an_outage_is_logged_once_and_only_delays_conditions(task: Task, caplog:
     assert caplog.text.count("Flyte's UI") == 1
 
 
+def test_conditions_work_after_a_404_from_a_gateway(task: Task) -> None:
+    task.flyte.error = Code.UNIMPLEMENTED
+    event = task.ask()
+    until(lambda: task.flyte.failed_calls >= 4)
+    task.flyte.error = None
+    task.condition(event).signal(True)
+
+    assert event.wait() is True
+
+
 def test_questions_work_if_flyte_refuses_conditions(task: Task, caplog: pytest.LogCaptureFixture) -> None:
     task.flyte.error = Code.UNIMPLEMENTED
     event = task.ask()

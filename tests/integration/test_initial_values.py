@@ -31,11 +31,13 @@ from pydantic import (
     ConfigDict,
     Field,
     PrivateAttr,
+    SecretStr,
     field_serializer,
     field_validator,
     model_serializer,
     model_validator,
 )
+from pydantic.json_schema import SkipJsonSchema
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import DeadlinePassed, InvalidParameter, UnsupportedType
@@ -279,23 +281,28 @@ def replace_text(form: FilledForm, old: str, new: str) -> FilledForm:
     return form.type({form.name_of(old): new})
 
 
+def correct_rejected_answer(event: hitl.Event[Any], old: str, new: str) -> Any:
+    """Waits until the workflow rejects the first answer, changes one field, and returns the workflow's value."""
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(event.wait)
+        try:
+            while get_status(Link(event.form_url))["check"]["state"] != "rejected":
+                assert not waiting.done()
+            replace_text(FilledForm(event, "&submission=0"), old, new).send()
+            return waiting.result(60)
+        finally:
+            event.cancel()
+
+
 @pytest.mark.parametrize(("by_form", "source"), [(True, "page 2.5"), (False, "unknown")])
 def test_rows_never_swap_hidden_data_after_a_rejection(by_form: bool, source: str) -> None:
     initial = [pages(0.5, 1), pages(1.5, 2.5, 3.5)]
     event = ask(list[list[Score]], initial, validate=lambda lists: lists[0][0].score > 5)
-    with ThreadPoolExecutor(1) as pool:
-        waiting = pool.submit(event.wait)
-        try:
-            if by_form:
-                remove_first_row(event).send()
-            else:
-                answer_with_json(event, [[{"score": 2.5}, {"score": 3.5}]])
-            while get_status(Link(event.form_url))["check"]["state"] != "rejected":
-                assert not waiting.done()
-            replace_text(FilledForm(event, "&submission=0"), "2.5", "9").send()
-            [got] = waiting.result(60)
-        finally:
-            event.cancel()
+    if by_form:
+        remove_first_row(event).send()
+    else:
+        answer_with_json(event, [[{"score": 2.5}, {"score": 3.5}]])
+    [got] = correct_rejected_answer(event, "2.5", "9")
 
     assert sources(got) == [(9, source), (3.5, "page 3.5" if by_form else "unknown")]
 
@@ -391,6 +398,45 @@ def test_filling_in_a_missing_value_only_changes_what_depends_on_it() -> None:
     assert repr(vars(got)) == repr(vars(order) | {"price": 10.0, "total": 20.0})
 
 
+@dataclass
+class Training:
+    steps: int
+
+    def __post_init__(self) -> None:
+        self.schedule = np.arange(self.steps)
+
+
+def test_an_edit_updates_a_computed_array() -> None:
+    assert send_edited(Training, Training(2), {"value.steps": "3"}).schedule.tolist() == [0, 1, 2]
+
+
+class Connection(BaseModel):
+    host: str
+    key: SecretStr | None
+    region: SkipJsonSchema[str] = "us"
+
+
+def test_an_edit_keeps_optional_secrets_and_hidden_fields() -> None:
+    value = Connection(host="a", key=SecretStr("hunter2"), region="eu")
+
+    assert send_edited(Connection, value, {"value.host": "b"}) == value.model_copy(update={"host": "b"})
+
+
+def test_a_rejection_does_not_erase_an_optional_secret() -> None:
+    event = ask(Connection, Connection(host="a", key=SecretStr("hunter2")), validate=lambda each: each.host == "c")
+    FilledForm(event).type({"value.host": "b"}).send()
+
+    assert correct_rejected_answer(event, "b", "c").key == SecretStr("hunter2")
+
+
+def test_a_program_can_edit_a_row_in_place() -> None:
+    rows = [Connection(host=host, key=SecretStr(f"key {host}"), region="eu") for host in "ab"]
+    event = ask(list[Connection], rows)
+    answer_with_json(event, [{"host": "c", "key": ""}, {"host": "b", "key": ""}])
+
+    assert event.wait() == [rows[0].model_copy(update={"host": "c"}), rows[1]]
+
+
 Email = Annotated[str, AfterValidator(str.lower)]
 
 
@@ -404,6 +450,21 @@ def test_a_dict_does_not_bypass_the_type_that_it_stands_for() -> None:
     got = send_unchanged(Customer, {"email": "Ada@Example.org", "balance": Decimal("9.5"), "tags": ("a",)})
 
     assert repr(got) == repr(Customer(email="ada@example.org", balance=9.5, tags=["a"]))
+
+
+def test_a_review_returns_models_for_suggestions_that_are_dicts() -> None:
+    suggestion = {"email": "ada@example.org", "balance": 1.5, "tags": []}
+    event = hitl.new_review(["a"], data_type=Customer, initial=[suggestion], idempotency_key=uuid4().hex)
+    answer_with_json(event, [suggestion])
+
+    assert event.wait() == [Customer.model_validate(suggestion)]
+
+
+def test_a_review_reports_a_change_to_none() -> None:
+    event = hitl.new_review(["a"], data_type=bool | None, initial=[True], idempotency_key=uuid4().hex)
+    answer_with_json(event, [None])
+
+    assert [(each.path, each.after) for each in event.response().changes] == [("0", None)]
 
 
 def test_an_edit_counts_even_if_a_validator_would_make_it_too() -> None:
@@ -489,7 +550,7 @@ def test_the_fallback_is_returned_unchanged(data_type: Any, value: Any) -> None:
 
 @pytest.mark.parametrize("library", [pd, pl])
 def test_an_unchanged_frame_is_equal(library: Any) -> None:
-    frame = library.DataFrame({"long": [["x" * 400], ["y"]], "number": [1.5, None]})
+    frame = library.DataFrame({"long": [["x" * 400], ["y"]], "number": [1.5, None], "ok": [np.True_, None]})
 
     event = ask(library.DataFrame, frame)
     FilledForm(event).type({"value": "{}"}).send()  # What the page's script sends.
@@ -616,6 +677,15 @@ def nested(levels: int) -> Nested:
 def test_error_for_a_value_that_is_too_large_for_the_form(data_type: Any, value: Any, reason: str) -> None:
     with pytest.raises(InvalidParameter, match=rf"The form can't send `initial` back\. .*{reason}"):
         ask(data_type, value)
+
+
+@pytest.mark.parametrize(
+    ("data_type", "suggestions", "reason"),
+    [(list[int], [list(range(30_000))], "60,001 fields"), (str, ["x" * 90_000] * 100, "too long in total")],
+)
+def test_error_for_suggestions_that_could_not_be_saved(data_type: Any, suggestions: list[Any], reason: str) -> None:
+    with pytest.raises(InvalidParameter, match=reason):
+        hitl.new_review(range(len(suggestions)), data_type=data_type, initial=suggestions)
 
 
 NAIVE = datetime(2026, 1, 1, 9)  # noqa: DTZ001

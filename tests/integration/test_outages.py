@@ -56,6 +56,11 @@ async def through_outage(proxy: FaultProxy, work: Callable[[], Awaitable[Any]], 
     return await working
 
 
+async def answer(event: hitl.Event[Any], value: object) -> None:
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": value}
+    await asyncio.to_thread(httpx.post, event.api_url, json=body, timeout=60)
+
+
 # The store
 
 
@@ -224,12 +229,24 @@ async def test_an_outage_does_not_change_a_plot(proxy: FaultProxy, tmp_path: Pat
 async def test_a_known_outcome_is_not_forgotten_if_the_store_says_that_it_is_missing(proxy: FaultProxy) -> None:
     """A tool call would mistake the approval for a timeout, and ignore the edits."""
     event = await hitl.new_event.aio("pay", int)
-    body = {"request_id": event.request_id, "response_path": event.response_path, "value": 200}
-    await asyncio.to_thread(httpx.post, event.api_url, json=body, timeout=60)
+    await answer(event, 200)
     assert await event.wait.aio() == 200
     proxy.fail(matching("GET", "/responses/"), NO_SUCH_KEY, times=100)
 
     assert await event.status.aio() == "completed"
+
+
+async def test_an_accepted_answer_arrives_even_if_the_store_says_that_its_verdict_is_missing(proxy: FaultProxy) -> None:
+    def accept(number: int) -> None:
+        proxy.fail(matching("GET", "/verdicts/"), NO_SUCH_KEY)
+
+    events = [await hitl.new_event.aio("pay", int, validate=accept, poll_interval_seconds=0.5) for _ in range(3)]
+    first, *others = (asyncio.create_task(event.wait.aio()) for event in events)
+    await answer(events[0], 200)
+
+    assert await asyncio.wait_for(first, 30) == 200
+    for other in others:
+        other.cancel()
 
 
 # Flyte

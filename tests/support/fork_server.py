@@ -28,6 +28,7 @@ import sys
 import tempfile
 import termios
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from io import TextIOWrapper
 from pathlib import Path
 from types import ModuleType
@@ -155,6 +156,10 @@ def run_python(
     return done
 
 
+_LASTING_THREAD = ThreadPoolExecutor(1)
+"""The server is killed when the thread that started it ends, and a test may call from a short-lived one."""
+
+
 @functools.cache
 def _server_address() -> str:
     """Starts the server, and returns the path of its socket."""
@@ -165,7 +170,8 @@ def _server_address() -> str:
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(f"{folder}/socket")
         listener.listen(128)
-        server = subprocess.Popen(
+        server = _LASTING_THREAD.submit(
+            subprocess.Popen,
             [*killed_with_parent(), sys.executable, "-m", "tests.support.fork_server", str(listener.fileno())],
             stdin=subprocess.DEVNULL,
             pass_fds=[listener.fileno()],
@@ -178,7 +184,7 @@ def _server_address() -> str:
             },
             cwd=folder,
             start_new_session=True,
-        )
+        ).result()
     atexit.register(server.kill)
     return f"{folder}/socket"
 

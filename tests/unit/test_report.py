@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import grp
 import html
 import os
 from collections.abc import Iterator
@@ -110,9 +111,13 @@ async def test_other_users_cannot_read_a_local_report(service: Service, in_task:
 
 
 @pytest.mark.asyncio
-async def test_a_report_has_no_link_if_others_can_replace_its_folder(service: Service, in_task: Path) -> None:
+@pytest.mark.parametrize("mode", [0o777, 0o775])
+async def test_a_report_has_no_link_if_others_can_replace_its_folder(
+    service: Service, in_task: Path, mode: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("grp.getgrgid", lambda number: grp.struct_group(("users", "", number, [])))
     link = await link_to(service, question(prompt="Between us"))
-    in_task.parent.parent.chmod(0o777)
+    in_task.parent.parent.chmod(mode)
 
     await show_in_report(link, None)
 

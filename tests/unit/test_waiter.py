@@ -6,6 +6,7 @@ import asyncio
 import logging
 import threading
 from collections.abc import Coroutine
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -15,7 +16,7 @@ from flyteplugins.hitl._events.history import RequestHistory
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import LONGEST_INTERVAL, POLL_SECONDS, Wait, Waiter
 from flyteplugins.hitl._storage.records import Origin, Request, Response
-from tests.unit.fake_stores import SameLoop, SimulatedBackend, in_virtual_time, simulated_service
+from tests.unit.fake_stores import SameLoop, SimulatedBackend, VirtualClock, in_virtual_time, simulated_service
 from tests.unit.questions import ORIGIN, FakeClock, answer_request, create_request, question
 
 INTERVAL = 5.0
@@ -178,6 +179,23 @@ def test_the_question_is_closed_right_at_its_deadline() -> None:
         assert outcome.status == "timed_out"
         assert request.deadline is not None
         assert 0 <= (outcome.responded_at - request.deadline).total_seconds() < 0.02
+
+    simulated(work())
+
+
+def test_a_clock_that_is_corrected_does_not_postpone_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def work() -> None:
+        simulation, clock = Simulation(), VirtualClock()
+        requests = [await simulation.ask(number, timeout_seconds=40) for number in range(5)]
+        waits = [simulation.wait(request, 50.0) for request in requests]
+        await asyncio.sleep(1)
+        with monkeypatch.context() as patch:
+            # The store's clock, which `Service` checks before it closes anything, is right.
+            patch.setattr(simulation.workflow, "now", lambda **_: asyncio.sleep(0, clock.now()))
+            patch.setattr(simulation.workflow.clock, "now", lambda: clock.now() + timedelta(minutes=5))
+            await asyncio.sleep(1)
+        await asyncio.gather(*waits)
+        assert 40 <= now() < 41
 
     simulated(work())
 

@@ -143,6 +143,25 @@ def test_models_that_contain_each_other_can_be_nested_in_any_order() -> None:
     assert form.transform(form.parse_json(value), {}) == value
 
 
+def test_many_values_cannot_be_nested_deeply() -> None:
+    """In the workflow, pydantic would make an error for each, with its whole path."""
+    value: Any = ["x"] * 10_000
+    for _ in range(60):
+        value = [value]
+    assert "nested too deeply" in str(AnswerForm(Any).errors(value))
+
+
+def test_long_json_counts_each_time_it_is_checked() -> None:
+    form = AnswerForm(Any).form
+    with validation.validation_budget() as budget:
+        form.parse_json([10**4000] * 100)
+    assert budget.values > 10_000
+
+
+def test_a_union_keeps_the_types_inside_a_list() -> None:
+    assert repr(AnswerForm(list[bool] | list[int]).get([1, 0])) == "[1, 0]"
+
+
 def test_json_inside_of_text_counts_at_each_level() -> None:
     text = json.dumps({"extra": "x" * 1_000_000})
     for _ in range(10):

@@ -61,6 +61,11 @@ if TYPE_CHECKING:
 MAX_DECISIONS_BYTES = 8 * 1024 * 1024
 """Twice as much as a program can send at once. The app keeps the decisions of a review in memory."""
 
+DECISION_LIMITS = (
+    f"The limit is {MAX_DECISIONS_BYTES:,} bytes, {MAX_CHANGE_PARTS:,} values, and {MAX_PATH_BYTES:,} bytes of long "
+    "names, counting each name once for every value under it."
+)
+
 _ITEMS_AT_ONCE = 500
 
 
@@ -163,7 +168,7 @@ async def changed_suggestions(service: Service, request: Request, response: Resp
     return tuple(
         replace(change, path=".".join(part for part in (str(number), change.path) if part))
         for number, item in enumerate(await service.review_items.items(review_of(request)))
-        if item.initial is not None and response.value[number] is not None
+        if item.initial is not None and (response.value[number] is not None or not review_of(request).allow_partial)
         for change in form.changes(item.initial.value, response.value[number], rows[number])
     )
 
@@ -191,19 +196,22 @@ def undecided_message(left: int, count: int) -> str:
     return f"{left:,} of {count:,} {are} undecided. Decide on the rest first."
 
 
-def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
-    decided = state.decided_after(batch)
-    size, paths, parts = 0, 0, 1 + review_of(request).count - len(decided)
-    for value in (*decided.values(), *state.rows_after(batch).values()):
-        size, parts = size + len(canonical_json([value])), parts + count_parts(value)
-        paths += long_path_bytes(value)
+def can_be_saved(decisions: Iterable[object], count: int) -> bool:
+    """Whether decisions are within `DECISION_LIMITS`, in a review of `count` items."""
+    size, paths, parts = 0, 0, 1 + count
+    for value in decisions:
+        size, parts = size + len(canonical_json([value])), parts + count_parts(value) - 1
+        paths += long_path_bytes(value, depth=1)
         if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
-            reason = (
-                f"All decisions together are too long. The limit is {MAX_DECISIONS_BYTES:,} bytes, "
-                f"{MAX_CHANGE_PARTS:,} values, and {MAX_PATH_BYTES:,} bytes of long names, counting each name once for "
-                "every value under it. Shorten some of them."
-            )
-            raise InvalidAnswer(FieldError(field="decisions", reason=reason))
+            return False
+    return True
+
+
+def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
+    saved = (*state.decided_after(batch).values(), *state.rows_after(batch).values())
+    if not can_be_saved(saved, review_of(request).count):
+        reason = f"All decisions together are too long. {DECISION_LIMITS} Shorten some of them."
+        raise InvalidAnswer(FieldError(field="decisions", reason=reason))
 
 
 @validation_budget()

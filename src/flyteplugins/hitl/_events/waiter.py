@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import os
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from datetime import timedelta
+from datetime import datetime
 from functools import partial
 from typing import Any, TypeVar
 
@@ -37,6 +38,9 @@ _SHORTEST_PAUSE = 0.05
 """Minimum time between polls, for stores that respond more slowly than we poll."""
 
 _PAUSE_AFTER_A_BUG = 5.0
+
+_RECHECK_SECONDS = 5.0
+"""Time between reads of a question that should be closed by now."""
 
 _UPKEEP_SECONDS = 15.0
 """Time between `upkeep` calls. The pod of an aborted run has 30 seconds left to close its questions."""
@@ -69,7 +73,8 @@ class Wait:
         self.origin_id = origin_part(request.request_id)
         self.interval = interval
         self.path = path or request.response_path
-        self.wake_at = None if path else request.deadline
+        self.deadline = None if path else request.deadline
+        self.quiet_until = -math.inf  # On the poller's clock, because the store's may still be corrected.
         self.response: Response | None = None
         self.error: HitlError | None = None
         self._loop = asyncio.get_running_loop()
@@ -150,7 +155,8 @@ class Waiter:
                     validating.add_done_callback(lambda task: task.cancelled() or task.exception())
                 elif validating is not None and validating.done():
                     validating.result()  # Raises the error of the author's function.
-                await wait.sleep()
+                # After an accepted answer, nobody else rings if the store has failed to show its verdict.
+                await wait.sleep(_RECHECK_SECONDS if validating is not None and validating.done() else None)
         finally:
             if validating is not None:
                 validating.cancel()
@@ -336,14 +342,18 @@ class Waiter:
 
     def _ring_past_deadline(self) -> None:
         now = self._service.clock.now()
-        for wait in tuple(self._waits):
-            if wait.wake_at is not None and wait.wake_at <= now:
+        for deadline, wait in self._deadlines():
+            if deadline <= now:
                 wait.wake()
                 # An answer that is still being validated holds up the deadline.
-                wait.wake_at = now + timedelta(seconds=wait.interval)
+                wait.quiet_until = asyncio.get_running_loop().time() + min(wait.interval, _RECHECK_SECONDS)
+
+    def _deadlines(self) -> list[tuple[datetime, Wait]]:
+        now = asyncio.get_running_loop().time()
+        return [(wait.deadline, wait) for wait in tuple(self._waits) if wait.deadline and wait.quiet_until <= now]
 
     def _seconds_to_deadline(self) -> float:
-        deadline = min((wait.wake_at for wait in tuple(self._waits) if wait.wake_at is not None), default=None)
+        deadline = min((deadline for deadline, _ in self._deadlines()), default=None)
         return POLL_SECONDS if deadline is None else max((deadline - self._service.clock.now()).total_seconds(), 0.001)
 
     def _interval(self) -> float:

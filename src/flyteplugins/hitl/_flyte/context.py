@@ -357,9 +357,20 @@ def _protect_report(folder: Path) -> bool:
 
 def _is_replaceable(folder: Path) -> bool:
     """Whether another user can replace it with their own folder."""
-    mode = folder.stat().st_mode
-    is_open_to_all = bool(mode & stat.S_IWOTH) and not mode & stat.S_ISVTX
-    return is_open_to_all or folder.lstat().st_uid not in (0, os.geteuid())
+    about = folder.stat()
+    is_shared = about.st_mode & stat.S_IWOTH or (about.st_mode & stat.S_IWGRP and not _is_own_group(about.st_gid))
+    return bool(is_shared and not about.st_mode & stat.S_ISVTX) or folder.lstat().st_uid not in (0, os.geteuid())
+
+
+def _is_own_group(number: int) -> bool:
+    """Whether a group only contains this user. Many systems give each user one with the same name."""
+    import grp  # Windows has neither.
+    import pwd
+
+    with suppress(KeyError):
+        group, user = grp.getgrgid(number), pwd.getpwuid(os.geteuid()).pw_name
+        return {group.gr_name, *group.gr_mem} == {user}
+    return False
 
 
 async def _save_report(attempt: Attempt, content: Callable[[], str], request_id: str) -> None:

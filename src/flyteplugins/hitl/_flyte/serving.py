@@ -294,6 +294,8 @@ class ServedApp:
         self._is_checked = False
         self._problem: HitlError | None = None
         self._problem_since = 0.0
+        self._failing_since: float | None = None
+        self._checked_at = -math.inf
 
     async def address(self) -> str:
         """Finds the app, or starts it, and returns its address immediately."""
@@ -316,6 +318,9 @@ class ServedApp:
             AppUnavailable: The app hasn't recovered for a while.
         """
         now = time.monotonic()
+        if now - self._checked_at > _PROBLEM_SECONDS:  # Nothing waited for a while, and the app may have recovered.
+            self._problem = self._failing_since = None
+        self._checked_at = now
         try:
             app = await self._find_or_start()
             if app is not None and app.status in _ACTIVE and not self._is_checked:
@@ -325,8 +330,12 @@ class ServedApp:
             self._record_problem(error, now)
             return
         self._problem = None
-        if app is not None and app.status == _FAILED and now - self._started_at >= _PROBLEM_SECONDS:
-            self._started_at = -math.inf  # The next wait starts it again.
+        if app is None or app.status in _ACTIVE:
+            self._failing_since = None
+        elif self._failing_since is None:
+            self._failing_since = now if app.status == _FAILED else None
+        elif app.status == _FAILED and now - self._failing_since >= _PROBLEM_SECONDS:
+            self._started_at, self._failing_since = -math.inf, None  # The next wait starts it again.
             raise self._start_error(app)
 
     def _record_problem(self, error: HitlError, now: float) -> None:
@@ -342,6 +351,9 @@ class ServedApp:
         """Finds the app, and starts it if it isn't running."""
         try:
             app = await self._find()
+        except ConnectError as error:
+            raise self._serve_error(error, REFUSED_SECONDS if error.code in _REFUSED else 0.0) from None
+        try:
             if app is None or app.status in _DOWN or app.is_outdated:
                 app = await self._start(app)
             elif app.status in _ACTIVE:
@@ -435,9 +447,8 @@ class ServedApp:
             )
         return AppUnavailable(f"The app {app.name} does not start. Flyte says: {app.state}. {fix}")
 
-    def _serve_error(self, error: ConnectError) -> AppUnavailable:
+    def _serve_error(self, error: ConnectError, seconds: float = 0.0) -> AppUnavailable:
         reason = " ".join(str(error).split())[:500].rstrip(".") or type(error).__name__
-        seconds = REFUSED_SECONDS if error.code in _REFUSED else 0.0
         return AppUnavailable(
             f"Flyte can't serve the app {app_name(self._store)}: {reason}. If tasks aren't allowed to do that, deploy "
             f"it with `flyte deploy` and {_STORE}, or run it elsewhere and set {_ENDPOINT} to its address.",

@@ -6,6 +6,7 @@ import copy
 import errno
 import json
 import math
+import pickle
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -426,8 +427,8 @@ class ValueEditor:
         if isinstance(original, _SETS) and isinstance(answer, _SETS):
             if edits.is_raw:
                 return answer
-            known = {self._text(part): part for part in original}
-            parts = original if baseline is answer else [known.get(self._text(part), part) for part in answer]
+            known = {self._exact(part): part for part in original}
+            parts = original if baseline is answer else [known.get(self._exact(part), part) for part in answer]
             return _container_like(original, [self.copy(part) for part in parts])
         if isinstance(original, _SEQUENCES) and isinstance(as_python(answer), _SEQUENCES):
             return self._merge_list(original, baseline, as_python(answer), edits, path)
@@ -435,8 +436,10 @@ class ValueEditor:
 
     def _merge_leaf(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.
-        if hasattr(type(answer), "get_secret_value") and not answer.get_secret_value():
-            return original
+        if hasattr(type(answer), "get_secret_value"):
+            if answer.get_secret_value() or original is None:
+                return answer
+            return type(answer)(original) if isinstance(original, (str, bytes)) else original
         if edits.paths and format_path(path[1:]) in edits.paths:
             return answer
         before = original if baseline is UNKNOWN or edits.is_raw else baseline
@@ -454,14 +457,14 @@ class ValueEditor:
         computed = {}
         if baseline is not UNKNOWN:
             computed = _computed_attributes(fields, original, baseline, answer)
-        elif any(self._text(part) != self._text(getattr(original, name)) for name, part in parts.items()):
+        elif any(self._exact(part) != self._exact(getattr(original, name)) for name, part in parts.items()):
             computed = _attributes_without_defaults(fields, answer)
         merged = _with_attributes(original, {**parts, **computed})
         if original is not answer:
             _drop_caches(merged)
         if isinstance(merged, BaseModel) and isinstance(answer, BaseModel):
             merged.model_fields_set.update(
-                name for name in parts if self._text(parts[name]) != self._text(getattr(original, name))
+                name for name in parts if self._exact(parts[name]) != self._exact(getattr(original, name))
             )
             if answer.model_extra and merged.model_extra is not None:
                 merged.model_extra.update(answer.model_extra)
@@ -511,13 +514,15 @@ class ValueEditor:
             places = matching_rows(texts, own_texts, None)
             is_moved = any(place not in (None, number) for number, place in enumerate(places))
             if is_moved or (self._may_sort and texts != new_texts):
-                before = [UNKNOWN if place is None else before[place] for place in places]
-                if texts == new_texts and not is_raw and None not in places:
-                    return list(zip(original, before, before, strict=True))  # Unchanged, so keep the author's order.
-                texts = own_texts
+                if texts == new_texts and not is_raw and None not in places:  # Unchanged, so keep the author's order.
+                    return [(mine, baseline[at], answer[at]) for mine, at in zip(original, places, strict=True)]
+                before, texts = [UNKNOWN if place is None else baseline[place] for place in places], own_texts
         sources = matching_rows(texts, new_texts, rows)
+        is_in_place = len(texts) == len(new_texts) and all(row in (None, number) for number, row in enumerate(sources))
         if self._may_sort and _are_sorted(texts, new_texts, sources):
             sources = matching_rows(texts, new_texts, None)
+        elif rows is None and is_in_place and (not self._may_sort or sources.count(None) == 1):
+            sources = range(len(texts))  # Nothing has moved, so the other rows were edited.
         return [
             (UNKNOWN, UNKNOWN, part) if row is None else (original[row], before[row], part)
             for row, part in zip(sources, answer, strict=True)
@@ -548,8 +553,12 @@ class ValueEditor:
 
     def _text(self, value: Any) -> str:
         """Returns a text that is equal for values that look the same in a form."""
+        return self._exact(value, _as_in_a_form)
+
+    def _exact(self, value: Any, normalize: Callable[[Any], Any] = lambda leaf: leaf) -> str:
+        """Returns a text that is equal for values with the same JSON."""
         try:
-            return sorted_json(self.to_json(value, _as_in_a_form))
+            return sorted_json(self.to_json(value, normalize))
         except ValueError:
             return f"{type(value).__name__} {id(value)}"
 
@@ -570,7 +579,9 @@ def _is_like(original: Any, answer: Any, edits: Edits) -> bool:
 
 
 def _as_in_a_form(leaf: Any) -> Any:
-    """Removes what a form doesn't keep: time zones, kinds of line breaks, and the difference between 1 and 1.0."""
+    """Removes what a form doesn't keep: secrets, time zones, kinds of line breaks, and `.0` after a number."""
+    if hasattr(type(leaf), "get_secret_value"):
+        return ""
     if isinstance(leaf, datetime) and leaf.utcoffset() is not None:
         with suppress(OverflowError):
             return leaf.astimezone(timezone.utc)
@@ -632,10 +643,12 @@ def _attributes_without_defaults(fields: Fields, answer: Any) -> dict[str, Any]:
 
 
 def _equal(one: Any, other: Any) -> bool:
-    try:
-        return is_same(one, other)
-    except Exception:  # Arrays and data frames have no single truth value.
-        return False
+    with suppress(Exception):
+        if one is other or is_same(one, other):
+            return True
+    with suppress(Exception):  # Arrays and data frames have no single truth value, and other classes have no `==`.
+        return pickle.dumps(one) == pickle.dumps(other)
+    return False
 
 
 def _container_like(original: Any, parts: Any) -> Any:

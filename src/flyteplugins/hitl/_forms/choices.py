@@ -29,7 +29,7 @@ from .field_type import (
     nested_name,
     outline_of,
 )
-from .scalars import EXACT, StrType
+from .scalars import EXACT, SecretType, StrType
 from .validation import (
     InvalidValue,
     Node,
@@ -392,7 +392,7 @@ def _read_list(text: str) -> object:
 VARIANT = "type"
 """The form entry that says which type was chosen."""
 
-_EMPTY = "empty"
+EMPTY = "empty"
 """The form entry that distinguishes an empty string from no answer."""
 
 _JSON_TYPES: Mapping[type, tuple[str, ...]] = {
@@ -426,11 +426,16 @@ class OptionalType(FieldType):
     def is_compound(self) -> bool:  # type: ignore[override]
         return self.inner.is_compound
 
+    @property
+    def _is_text(self) -> bool:
+        """Whether an empty field may mean an empty string. For a secret, that keeps the initial one."""
+        return isinstance(self.inner, (StrType, SecretType))
+
     def parse_form(self, entries: FormEntries, name: str) -> JsonValue:
         entries.require(name)
         if self.is_compound:
             return self.inner.parse_form(entries, nested_name(name, GIVEN)) if entries.rows(name) else None
-        is_empty_text = isinstance(self.inner, StrType) and entries.one(nested_name(name, _EMPTY)) is not None
+        is_empty_text = self._is_text and entries.one(nested_name(name, EMPTY)) is not None
         if not entries.rows(name) and not is_empty_text:
             entries.skip(nested_name(name, EXACT))
             return None
@@ -444,8 +449,8 @@ class OptionalType(FieldType):
             yield name, ""
         if value is None:
             return
-        if value == "" and isinstance(self.inner, StrType):
-            yield nested_name(name, _EMPTY), "on"
+        if value == "" and self._is_text:
+            yield nested_name(name, EMPTY), "on"
         if self.is_compound:
             yield name, GIVEN
             name = nested_name(name, GIVEN)
@@ -461,7 +466,7 @@ class OptionalType(FieldType):
         field = self.inner.field(replace(context, is_required=False, label=label))
         field = replace(field, description=str(self.node.get("description") or field.description))
         if isinstance(self.inner, TextType):
-            return replace(field, is_empty_text=context.entries.one(nested_name(context.name, _EMPTY)) is not None)
+            return replace(field, is_empty_text=context.entries.one(nested_name(context.name, EMPTY)) is not None)
         nothing = Choice(key="", label="No answer", is_chosen=not context.entries.one(context.name))
         # First in a dropdown, last among buttons.
         choices = (nothing, *field.choices) if field.kind == "select" else (*field.choices, nothing)
@@ -607,7 +612,7 @@ class UnionType(FieldType):
             # Parse once per type: for recursive types, the work would double with each level.
             with contextlib.suppress(InvalidValue):
                 parsed = child.parse_json(value)
-                if is_same(parsed, value):
+                if _is_same_json(parsed, value):
                     return parsed
                 readings.append(parsed)
         if not readings:
@@ -634,8 +639,17 @@ def _may_be(field_type: FieldType, value: object) -> bool:
     return KIND in node or not isinstance(json_type, str) or json_type in _JSON_TYPES[type(value)]
 
 
+def _is_same_json(one: Any, other: Any) -> bool:
+    """Like `is_same`, but also tells `1`, `1.0` and `True` apart inside of lists and objects."""
+    if isinstance(one, list) and isinstance(other, list):
+        return one is other or (len(one) == len(other) and all(map(_is_same_json, one, other)))
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one is other or (one.keys() == other.keys() and all(_is_same_json(one[key], other[key]) for key in one))
+    return is_same(one, other)
+
+
 def _parses_as_itself(field_type: FieldType, value: object) -> bool:
     try:
-        return is_same(field_type.parse_json(value), value)
+        return _is_same_json(field_type.parse_json(value), value)
     except InvalidValue:
         return False

@@ -14,7 +14,7 @@ from pydantic import JsonValue
 
 from .._core.types import KIND, Change
 from ..errors import BodyTooLarge
-from .choices import VARIANT, ApprovalType, ToolCallType
+from .choices import EMPTY, VARIANT, ApprovalType, ToolCallType
 from .field_type import (
     Choice,
     FieldContext,
@@ -290,9 +290,12 @@ class Form:
         if initial is None or value == initial:
             return entries
         lists = (each for each in self.field(entries).walk() if each.kind == "list" and each.can_move)
-        return entries.with_rows_renamed(
+        entries = entries.with_rows_renamed(
             {each.name: _row_names(len(each.rows), (rows or {}).get(each.path)) for each in lists}
         )
+        # Secrets are empty again, which must still keep the initial ones.
+        markers = {nested_name(name, EMPTY) for name in self.secret_names(entries)}
+        return FormEntries((*entries, *(pair for pair in self.fill(initial) if pair[0] in markers)))
 
     def field(
         self, entries: FormEntries, errors: Iterable[tuple[str, str]] = (), budget: PageBudget | None = None
@@ -421,7 +424,7 @@ def _check_control_characters(entries: FormEntries) -> None:
 
 def _validate_paths(value: JsonValue) -> JsonValue:
     if long_path_bytes(_validate_depth(value)) > MAX_PATH_BYTES:
-        raise InvalidValue("The answer has too many values under long names. Use shorter names.")
+        raise InvalidValue("Too many values are under long names, or nested too deeply. Send a simpler answer.")
     return value
 
 

@@ -122,7 +122,8 @@ def _values(series: pd.Series[Any], column: Column) -> list[Any]:
         numbers: Any = series.to_numpy(dtype=f"float{column.bits}", na_value=np.nan)
         # Through text: the 32-bit float 0.1 would become 0.10000000149011612.
         return list(numbers.tolist() if column.bits == 64 else map(float, numbers.astype(str).tolist()))
-    return [None if is_empty else value for value, is_empty in zip(series.tolist(), series.isna(), strict=True)]
+    values = [None if is_empty else value for value, is_empty in zip(series.tolist(), series.isna(), strict=True)]
+    return [bool(value) if isinstance(value, np.bool_) else value for value in values]
 
 
 def _series(cells: list[Cell], column: Column, dtype: Any) -> Any:

@@ -421,6 +421,7 @@ class AnswerSchema(GenerateJsonSchema):
         answer = super()._named_required_fields_schema(named_required_fields)
         kept = {name: field for name, _, field in named_required_fields if not field.get("init_only")}
         aliases = {name: self._get_alias_name(field, name) for name, field in kept.items()}
+        aliases = {name: alias for name, alias in aliases.items() if alias in answer["properties"]}  # Not if hidden.
         self._fields = Fields(aliases, has_more_input=len(kept) < len(named_required_fields))
         names = Counter(each for name, _, field in named_required_fields for each in {*_names_of(name, field)})
         self._shared += (

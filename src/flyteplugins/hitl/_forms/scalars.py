@@ -384,14 +384,14 @@ class JsonType(TextType):
             return self._as_map.parse_json(value)
         content: JsonValue = value  # type: ignore[assignment]  # It came out of a JSON parser.
         try:
-            json.dumps(content, ensure_ascii=False, allow_nan=False).encode()
+            size = len(json.dumps(content, ensure_ascii=False, allow_nan=False).encode())
         except RecursionError:
             raise InvalidValue("The JSON is nested too deeply.") from None
         except UnicodeEncodeError:
             raise InvalidValue("A text contains half of a surrogate pair, which isn't valid Unicode.") from None
         except ValueError:
             raise InvalidValue("A number is too large for JSON. The limit is 1.8e308.") from None
-        count_values(count_parts(content) - 1)
+        count_values(max(count_parts(content) - 1, size // 32))
         if self.node.get("type") == "object":
             if not isinstance(content, dict):
                 raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")

@@ -12,6 +12,7 @@ import logging
 import math
 import re
 import textwrap
+import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass
@@ -29,7 +30,7 @@ from flyteidl2.actions.actions_service_connect import ActionsServiceClient
 from flyteidl2.common import phase_pb2
 from flyteidl2.workflow import run_service_pb2
 
-from .._core.concurrency import in_thread
+from .._core.concurrency import in_thread, wait_for_event
 from .._core.settings import Settings
 from .._core.types import Channel
 from .._events.answers import Check, Submission, format_errors
@@ -38,6 +39,7 @@ from .._events.service import Service
 from .._events.waiter import LONGEST_INTERVAL, Waiter, backoff
 from .._forms.choices import has_plain_labels
 from .._forms.form import Form
+from .._storage.objects import REFUSED_SECONDS
 from .._storage.records import Request, Response
 from .._text import clean, clean_line, truncate
 from ..errors import BodyTooLarge, DamagedRecord, InvalidAnswer, RequestClosed, RequestNotFound
@@ -249,16 +251,18 @@ class Conditions:
         return task
 
     async def _retry(self, call: Callable[[], Awaitable[T]]) -> T:
-        failures = 0
+        failures, began = 0, time.monotonic()
         while True:
             try:
                 return await call()
             except Exception as error:
-                if _is_refusal(error) or isinstance(error, (RequestNotFound, DamagedRecord)):
+                is_patient = time.monotonic() - began < REFUSED_SECONDS and not self._exiting.is_set()
+                if _is_refusal(error, is_patient) or isinstance(error, (RequestNotFound, DamagedRecord)):
                     raise
                 self._warn(error)
             failures += 1
-            await asyncio.sleep(backoff(failures, _LONGEST_PAUSE))
+            pause = backoff(failures, _LONGEST_PAUSE)
+            await (asyncio.sleep(pause) if self._exiting.is_set() else wait_for_event(self._exiting, pause))
 
     def _warn(self, error: Exception) -> None:
         if not self._has_warned:
@@ -466,10 +470,12 @@ async def _on_flyte_loop(call: Callable[[], Awaitable[Any]], harmless: Code) -> 
     return reply
 
 
-def _is_refusal(error: Exception) -> bool:
-    """Whether Flyte would give the same error again."""
-    refusals = (Code.UNIMPLEMENTED, Code.INVALID_ARGUMENT, Code.PERMISSION_DENIED, Code.NOT_FOUND, Code.ABORTED)
-    return isinstance(error, ConnectError) and error.code in refusals
+def _is_refusal(error: Exception, is_patient: bool) -> bool:
+    """Whether Flyte would give the same error again. While it restarts, its gateway may reply 403 or 404."""
+    code = error.code if isinstance(error, ConnectError) else None
+    if code in (Code.UNIMPLEMENTED, Code.PERMISSION_DENIED):
+        return not is_patient
+    return code in (Code.INVALID_ARGUMENT, Code.NOT_FOUND, Code.ABORTED)
 
 
 def _error_code(error: Exception) -> str:

@@ -28,7 +28,7 @@ from .._core.types import UNSET, Outcome, Status
 from .._events.answers import Validate, invalid_answer, limit_errors, run_validator
 from .._events.history import RequestHistory
 from .._events.links import FormLink
-from .._events.reviews import changed_suggestions, chunk_refs, split_items
+from .._events.reviews import DECISION_LIMITS, can_be_saved, changed_suggestions, chunk_refs, split_items
 from .._events.service import Service
 from .._events.uploads import store_table
 from .._flyte import context
@@ -589,14 +589,18 @@ def _suggestions(decision: AnswerSpec[Any], given: Sequence[Any], initial: objec
         raise InvalidParameter(
             f"`initial` has {len(suggestions):,} suggestions for {len(given):,} items. Pass one per item, or None."
         )
-    return [_suggestion(decision, each, number) for number, each in enumerate(suggestions)]
+    settings = Settings.from_environment()
+    suggested = [_suggestion(decision, each, number, settings) for number, each in enumerate(suggestions)]
+    if not can_be_saved((each.json for each in suggested if each is not None), len(given)):
+        raise InvalidParameter(f"The suggestions are too long in total. {DECISION_LIMITS} Split the review.")
+    return suggested
 
 
-def _suggestion(decision: AnswerSpec[Any], value: Any, number: int) -> ProvidedValue | None:
+def _suggestion(decision: AnswerSpec[Any], value: Any, number: int, settings: Settings) -> ProvidedValue | None:
     if value is None:
         return None
     try:
-        return decision.with_initial(value).initial
+        return _with_initial(decision, value, settings).initial
     except InvalidParameter as error:
         raise InvalidParameter(f"The suggestion for `items[{number}]` is invalid. {error.detail}") from None
 

@@ -78,6 +78,7 @@ function putInPlace(form, fresh, button) {
 
 function replaceFields(form, fresh) {
   const secrets = typedSecrets(form);
+  form.noValidate = fresh.noValidate; // A new row may have hidden fields that are required.
   form.replaceChildren(...fresh.childNodes);
   fillSecrets(form, secrets);
   searchLongLists(form);

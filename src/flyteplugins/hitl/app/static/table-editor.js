@@ -22,7 +22,8 @@ export class CellEditor {
 
   get text() {
     if (this.field.type === "datetime-local") return this.field.value.replace("T", " ");
-    return this.field.value;
+    const isUnchanged = this.field.value === this.content.replace(/\r\n?/g, "\n"); // A text area only has "\n".
+    return isUnchanged ? this.content : this.field.value;
   }
 
   // Why the column doesn't accept the typed text, or "".
