@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from datetime import date
 
 import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect
@@ -76,6 +77,17 @@ def test_a_form_can_be_sent_if_its_first_union_was_added(app: LocalApp, page: Pa
 
     expect(accepted(page)).to_be_visible()
     assert request.wait() == [3]
+
+
+def test_a_mistyped_date_is_not_sent_as_empty_in_a_form_with_a_union(app: LocalApp, page: Page) -> None:
+    request = app.ask(tuple[Stop | int, date | None], initial=(1, None))
+    app.open(page, request)
+    day = page.locator("input[type=date]")
+    day.press_sequentially("02302026")
+    send(page)
+
+    expect(day).to_be_focused()
+    assert app.is_open(request)
 
 
 def test_typing_while_a_row_is_added(app: LocalApp, page: Page) -> None:

@@ -363,6 +363,50 @@ def test_the_right_row_is_removed_if_a_validator_changes_and_sorts_them() -> Non
     assert event.wait() == ["b"]
 
 
+class Draft(BaseModel):
+    kind: Literal["draft"] = "draft"
+    scores: list[Score]
+
+
+class Final(BaseModel):
+    kind: Literal["final"] = "final"
+    scores: list[Score] = Field(min_length=1)
+
+
+def test_rows_keep_hidden_data_if_another_type_of_a_union_has_the_same_list() -> None:
+    data_type = Annotated[Draft | Final, Field(discriminator="kind")]
+
+    got = send_edited(data_type, Draft(scores=pages(1, 2)), {"value.draft.scores.1.score": "9"})
+
+    assert sources(got.scores) == [(1, "page 1"), (9, "page 2")]
+
+
+def test_the_positions_of_a_tuple_keep_their_types() -> None:
+    event = ask(tuple[Decimal, str], (Decimal(2), "3"))
+    answer_with_json(event, ["3", "2"])
+
+    assert event.wait() == (Decimal(3), "2")
+
+
+def test_a_default_does_not_go_through_serializers() -> None:
+    class Optimizer(BaseModel):
+        seed: int = Field(default=0, exclude=True)
+
+    class Report(BaseModel):
+        optimizer: Optimizer = Optimizer(seed=42)
+
+    event = hitl.new_event("report", Report, idempotency_key=uuid4().hex)
+    FilledForm(event).send()
+
+    assert event.wait() == Report()
+
+
+def test_records_from_pandas_can_have_gaps_in_text() -> None:
+    records = [{"name": "Ada", "age": 36}, {"name": float("nan"), "age": 7}]
+    with hitl.testing.answers(lambda question: question.initial):
+        assert repr(hitl.edit(records, "Correct it.")) == repr(records)
+
+
 def test_a_row_keeps_hidden_data_if_it_is_changed_to_look_like_another() -> None:
     assert sources(send_edited(list[Score], pages(1, 2), {"value.0.score": "2"})) == [(2, "page 1"), (2, "page 2")]
 

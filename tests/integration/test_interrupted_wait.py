@@ -11,10 +11,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 
 import flyteplugins.hitl as hitl
-from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
+from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, fault_proxy, matching
+from tests.support.scripts import Link
 from tests.support.stores import RunningStore, read_objects, use_env
 from tests.support.task_contexts import entered, task_context
 from tests.support.task_process import TaskProcess
@@ -98,6 +100,26 @@ async def test_the_next_run_asks_an_interrupted_question(
         event = await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?", timeout_seconds=None)
 
     assert (await event.status.aio(), event.deadline) == ("pending", None)
+    await asyncio.to_thread(process.exit)
+
+
+@pytest.mark.parametrize("folder", ["/responses/", "/progress/"])
+async def test_the_next_run_continues_a_review_even_if_the_store_says_that_it_is_missing(
+    folder: str, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    process = TaskProcess(monkeypatch)
+    with entered(task_context(tmp_path)):
+        first = await hitl.new_review.aio(["a", "b"])
+    body = {"request_id": first.request_id, "token": Link(first.form_url).token}
+    decisions = [{"items": [0], "value": True}]
+    await asyncio.to_thread(httpx.post, f"{first.endpoint}/review/progress", json=body | {"decisions": decisions})
+    await asyncio.to_thread(process.exit)
+    proxy.fail(matching("GET", folder), NO_SUCH_KEY)
+
+    with entered(task_context(tmp_path)):
+        second = await hitl.new_review.aio(["a", "b"])
+
+    assert (await second.status.aio(), len(stored(f"progress/{second.request_id}"))) == ("pending", 1)
     await asyncio.to_thread(process.exit)
 
 

@@ -41,6 +41,14 @@ def test_rows_show_their_labels_and_missing_values(site: Site) -> None:
     event.cancel()
 
 
+def test_records_from_pandas_can_have_gaps_and_periods(site: Site) -> None:
+    frame = pd.DataFrame({"paid": pd.to_datetime(["NaT"]), "month": [pd.Period("2026-01")], "label": [float("nan")]})
+    event = hitl.new_review(frame.to_dict("records"), data_type=str, initial=frame["label"])
+
+    assert "Paidnone Month2026-01" in Page(site.client.get(event.form_url).text).text
+    event.cancel()
+
+
 def test_long_numbers_are_rounded_as_in_tables(site: Site) -> None:
     event = hitl.new_review([{"score": 1 / 7, "code": "0.123456789"}])
 

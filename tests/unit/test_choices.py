@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import enum
+from datetime import datetime
 from functools import partial
 from typing import Any
 
+import numpy as np
+import polars as pl
 import pytest
 
 import flyteplugins.hitl as hitl
@@ -23,6 +26,8 @@ class Size(enum.Enum):
     [
         ((1, 2.5, True), {"1": 1, "2.5": 2.5, "True": True}),
         ({"One": 1}, {"One": 1}),
+        (np.array(["2026-01-31"], dtype="M8[ns]"), {"2026-01-31 00:00:00": datetime(2026, 1, 31)}),  # noqa: DTZ001
+        (pl.Series(["a"]), {"a": "a"}),
         (Size, {"small": Size.SMALL, "large": Size.LARGE}),
         ([Size.SMALL], {"small": Size.SMALL}),
     ],
@@ -48,6 +53,11 @@ def test_invalid_options_are_an_error(options: Any, message: str) -> None:
 def test_none_can_be_the_default_option() -> None:
     with hitl.testing.answers({"choice": hitl.testing.never()}):
         assert hitl.choose("Which?", {"Small": 1, "Skip": None}, on_timeout=None) is None
+
+
+def test_on_timeout_is_not_mistaken_for_an_equal_option() -> None:
+    with testing.answers(lambda question: testing.never()):
+        assert repr(hitl.choose("Which?", {"off": False, "zero": 0}, on_timeout=0)) == "0"
 
 
 def test_at_least_cannot_exceed_the_number_of_options() -> None:

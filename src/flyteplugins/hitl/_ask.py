@@ -299,8 +299,11 @@ async def edit(
 
 
 def _by_label(options: Any) -> dict[str, Any]:
-    if hasattr(options, "tolist"):
-        options = options.tolist()  # A NumPy array or a column of a data frame.
+    from ._forms.python_types import as_python
+
+    options = as_python(options)
+    if to_list := getattr(options, "tolist", None) or getattr(options, "to_list", None):
+        options = to_list()  # A column of a data frame.
     if isinstance(options, type) and issubclass(options, Enum):
         by_label = {_label(member): member for member in options}
     elif isinstance(options, Mapping):
@@ -336,8 +339,9 @@ def _with_fallback_label(options: EventOptions, by_label: Mapping[str, Any], *, 
     if fallback is UNSET or (several and fallback is None):
         return options
     values: list[Any] = list(fallback) if several else [fallback]
+    by_identity = {id(option): label for label, option in reversed([*by_label.items()])}  # `0 == False`
     labels = [
-        next((label for label, option in by_label.items() if option is value or option == value), None)
+        by_identity.get(id(value)) or next((label for label, option in by_label.items() if option == value), None)
         for value in values
     ]
     if None in labels:

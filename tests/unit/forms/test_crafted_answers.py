@@ -10,7 +10,7 @@ import subprocess
 from collections import namedtuple
 from datetime import date, timedelta
 from decimal import Decimal
-from enum import Enum
+from enum import Enum, IntEnum
 from types import SimpleNamespace
 from typing import Annotated, Any, Literal, NamedTuple
 from unittest.mock import patch
@@ -36,6 +36,7 @@ from pydantic import (
     create_model,
 )
 from pydantic.json_schema import SkipJsonSchema
+from typing_extensions import TypeAliasType
 
 from flyteplugins.hitl import Upload
 from flyteplugins.hitl._forms import validation
@@ -156,6 +157,19 @@ def test_long_json_counts_each_time_it_is_checked() -> None:
     with validation.validation_budget() as budget:
         form.parse_json([10**4000] * 100)
     assert budget.values > 10_000
+
+
+def test_secrets_in_nested_unions_are_found_without_a_budget() -> None:
+    setting: Any = TypeAliasType("setting", int | SecretStr)
+    form = AnswerForm(setting | list[setting]).form
+    with validation.validation_budget() as budget:
+        budget.values = validation.MAX_CHANGE_PARTS
+        assert "hunter2" not in form.text(["hunter2"])
+
+
+def test_a_union_of_times_and_numbered_choices_is_not_supported() -> None:
+    with pytest.raises(UnsupportedType, match="as times"):
+        AnswerForm(date | IntEnum("Level", ["LOW", "HIGH"]))
 
 
 def test_a_union_keeps_the_types_inside_a_list() -> None:

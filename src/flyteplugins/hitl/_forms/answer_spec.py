@@ -28,7 +28,17 @@ from .choices import ChoiceType
 from .containers import key_text
 from .form import Form, Rows, matching_rows, rows_by_item
 from .naive_datetimes import with_naive_datetimes
-from .python_types import AnswerSchema, Fields, as_python, schema_of, tidy_defaults, to_pydantic_type, type_name
+from .python_types import (
+    AnswerSchema,
+    Fields,
+    as_python,
+    schema_of,
+    tidy_defaults,
+    to_pydantic_type,
+    type_name,
+    without_gaps,
+)
+from .scalars import HIDDEN
 from .stable import in_order, with_sorted_sets
 from .validation import (
     ROOT,
@@ -178,7 +188,7 @@ class PydanticSpec(AnswerSpec[T]):
         """Converts a value of the type to JSON, including its secrets, or raises `InvalidValue`."""
         try:
             if not is_valid:  # A type may reject what its own validators return.
-                self._adapter.validate_python(value, strict=True)
+                self._check_type(value)
         except ValidationError as error:
             raise InvalidValue(*_problems(error)) from None
         return self._editor.to_json(value)
@@ -201,6 +211,15 @@ class PydanticSpec(AnswerSpec[T]):
         # Pydantic's time zone equals `timezone.utc`, but isn't the same object.
         return made.astimezone(timezone.utc) if isinstance(made, datetime) and made.tzinfo else made
 
+    def _check_type(self, value: Any) -> None:
+        try:
+            self._adapter.validate_python(value, strict=True)
+        except ValidationError as error:
+            try:  # Pandas uses NaN for missing text, too.
+                self._adapter.validate_python(without_gaps(value), strict=True)
+            except ValidationError:
+                raise error from None
+
     def _is_partial(self, original: object) -> bool:
         return isinstance(original, Mapping) and self.form().kind == "object"
 
@@ -209,7 +228,7 @@ class PydanticSpec(AnswerSpec[T]):
         try:
             original = self._editor.copy(value)
             if parameter == "on_timeout" or not self._is_partial(original):
-                self._adapter.validate_python(original, strict=True)
+                self._check_type(original)
             given = self._editor.to_json(original)
             initial = None if self.initial is None else self.initial.json
             answer = replace(self, schema=with_naive_datetimes(self.schema, given, initial))
@@ -266,7 +285,10 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
         max_characters: The maximum length of text, unless the type defines one.
     """
     name = type_name(data_type)
-    adapter, schema, generator = schema_of(to_pydantic_type(data_type), name)
+    generator = AnswerSchema()
+    editor = ValueEditor(generator)
+    generator.to_json = partial(editor.to_json, normalize=_without_secret)
+    adapter, schema = schema_of(to_pydantic_type(data_type), name, generator)
     for part in subschemas(schema):
         if part.get("type") == "string" and not {"format", "enum", "const", "maxLength"} & part.keys():
             part["maxLength"] = max_characters
@@ -278,7 +300,7 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
         schema=schema,
         needs_workflow=generator.needs_workflow,
         _adapter=adapter,
-        _editor=ValueEditor(generator),
+        _editor=editor,
     )
 
 
@@ -375,7 +397,7 @@ class ValueEditor:
     def __init__(self, schema: AnswerSchema) -> None:
         self._classes = schema.classes
         self._custom_types = schema.custom_types
-        self._may_sort = schema.may_sort
+        self._schema = schema
 
     def to_json(self, value: Any, normalize: Callable[[Any], Any] = lambda leaf: leaf) -> JsonValue:
         convert = partial(self.to_json, normalize=normalize)
@@ -492,6 +514,8 @@ class ValueEditor:
 
     def _merge_list(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         rows = edits.rows.get(format_path(path))
+        if rows is None and isinstance(answer, tuple) and len(answer) == len(original):
+            rows = range(len(answer))  # Each position may have its own type.
         if original is answer:
             matches = [(part, part, part) for part in original]
         else:
@@ -513,15 +537,16 @@ class ValueEditor:
             # Checkboxes have the order of their options, and a validator may have sorted the rows.
             places = matching_rows(texts, own_texts, None)
             is_moved = any(place not in (None, number) for number, place in enumerate(places))
-            if is_moved or (self._may_sort and texts != new_texts):
-                if texts == new_texts and not is_raw and None not in places:  # Unchanged, so keep the author's order.
-                    return [(mine, baseline[at], answer[at]) for mine, at in zip(original, places, strict=True)]
+            if is_moved or (self._schema.may_sort and texts != new_texts):
+                found = [place for place in places if place is not None]
+                if texts == new_texts and not is_raw and found == places:  # Unchanged, so keep the author's order.
+                    return [(mine, baseline[at], answer[at]) for mine, at in zip(original, found, strict=True)]
                 before, texts = [UNKNOWN if place is None else baseline[place] for place in places], own_texts
         sources = matching_rows(texts, new_texts, rows)
         is_in_place = len(texts) == len(new_texts) and all(row in (None, number) for number, row in enumerate(sources))
-        if self._may_sort and _are_sorted(texts, new_texts, sources):
+        if self._schema.may_sort and _are_sorted(texts, new_texts, sources):
             sources = matching_rows(texts, new_texts, None)
-        elif rows is None and is_in_place and (not self._may_sort or sources.count(None) == 1):
+        elif rows is None and is_in_place and (not self._schema.may_sort or sources.count(None) == 1):
             sources = range(len(texts))  # Nothing has moved, so the other rows were edited.
         return [
             (UNKNOWN, UNKNOWN, part) if row is None else (original[row], before[row], part)
@@ -578,16 +603,18 @@ def _is_like(original: Any, answer: Any, edits: Edits) -> bool:
     return answer is None or isinstance(original, type(answer)) or not (edits.is_raw or type(original) in _JSON_TYPES)
 
 
+def _without_secret(leaf: Any) -> Any:
+    return HIDDEN if hasattr(type(leaf), "get_secret_value") else leaf
+
+
 def _as_in_a_form(leaf: Any) -> Any:
     """Removes what a form doesn't keep: secrets, time zones, kinds of line breaks, and `.0` after a number."""
-    if hasattr(type(leaf), "get_secret_value"):
-        return ""
     if isinstance(leaf, datetime) and leaf.utcoffset() is not None:
         with suppress(OverflowError):
             return leaf.astimezone(timezone.utc)
     if isinstance(leaf, float) and leaf.is_integer():
         return int(leaf)
-    return _as_in_a_text_area(leaf) if type(leaf) is str else leaf
+    return _as_in_a_text_area(leaf) if type(leaf) is str else _without_secret(leaf)
 
 
 def _are_sorted(before: Sequence[str], after: Sequence[str], sources: Sequence[int | None]) -> bool:

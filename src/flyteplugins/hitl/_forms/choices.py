@@ -11,7 +11,7 @@ from typing import Any, cast
 
 from pydantic import JsonValue
 
-from .._core.types import KIND, LABELS, REASON_TO
+from .._core.types import LABELS, REASON_TO
 from .._text import quoted
 from ..errors import BodyTooLarge, InvalidAnswer
 from .containers import GIVEN, ObjectType, OneFieldType, as_json, as_object, items_of, members_of, optional_field
@@ -633,10 +633,14 @@ def _has_option(field_type: FieldType, value: object) -> bool:
 def _may_be(field_type: FieldType, value: object) -> bool:
     """Rules out a type without parsing the value."""
     node = field_type.node
+    if isinstance(field_type, OptionalType):
+        return value is None or _may_be(field_type.inner, value)
+    if isinstance(field_type, UnionType) and field_type.tag_name is None:
+        return any(_may_be(each, value) for each in field_type.variants.values())
     if "const" in node or node.get("enum"):
         return _has_option(field_type, value)
     json_type = "object" if "discriminator" in node else node.get("type")
-    return KIND in node or not isinstance(json_type, str) or json_type in _JSON_TYPES[type(value)]
+    return not isinstance(json_type, str) or json_type in _JSON_TYPES[type(value)]
 
 
 def _is_same_json(one: Any, other: Any) -> bool:

@@ -245,10 +245,15 @@ class FormField:
             verb == "remove" or (verb in ("up", "down") and self.can_move)
         )
 
-    def walk(self) -> Iterator[FormField]:
+    def walk(self, *, only_chosen: bool = False) -> Iterator[FormField]:
+        """Yields this field and all nested ones. `only_chosen` skips the other types of a union."""
         yield self
-        for inner in (*self.members, *(member for row in self.rows for member in row.members)):
-            yield from inner.walk()
+        skipped = {each.key for each in self.choices if not each.is_chosen} if only_chosen and self.rows else ()
+        for inner in (
+            *self.members,
+            *(member for row in self.rows if row.row not in skipped for member in row.members),
+        ):
+            yield from inner.walk(only_chosen=only_chosen)
 
     def has_own_button(self) -> bool:
         """Whether the field itself has a button that changes the form instead of sending it."""

@@ -289,7 +289,8 @@ class Form:
         entries = self.fill(value)
         if initial is None or value == initial:
             return entries
-        lists = (each for each in self.field(entries).walk() if each.kind == "list" and each.can_move)
+        fields = self.field(entries).walk(only_chosen=True)
+        lists = (each for each in fields if each.kind == "list" and each.can_move)
         entries = entries.with_rows_renamed(
             {each.name: _row_names(len(each.rows), (rows or {}).get(each.path)) for each in lists}
         )
@@ -318,7 +319,7 @@ class Form:
     def rows(self, entries: FormEntries, budget: PageBudget | None = None) -> dict[str, tuple[int | None, ...]]:
         """Returns the initial index of each row, or `None` if it was added, for each list by its path."""
         found: dict[str, tuple[int | None, ...]] = {}
-        for each in self.field(entries, budget=budget).walk():
+        for each in self.field(entries, budget=budget).walk(only_chosen=True):
             if each.kind == "list" and each.can_move:  # Sets are sorted, so their rows don't keep their order.
                 if each.rows and not any(row.row.startswith(_UNKNOWN_ROW) for row in each.rows):
                     found[each.path] = tuple(initial_row(row.row) for row in each.rows)

@@ -23,7 +23,7 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 from pydantic import JsonValue, NaiveDatetime, TypeAdapter
 from pydantic.errors import PydanticInvalidForJsonSchema, PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
-from pydantic_core import PydanticOmit
+from pydantic_core import PydanticOmit, PydanticSerializationError, to_jsonable_python
 from typing_extensions import NotRequired, Required, TypedDict, get_type_hints, is_typeddict
 
 from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, MAX_BYTES, MEDIA_TYPES, CustomType, Upload, custom_types
@@ -32,7 +32,7 @@ from ..errors import UnsupportedType
 from .field_type import field_type_of
 from .naive_datetimes import AWARE
 from .scalars import SCHEMES, SECRET_FORMAT, iso_duration
-from .stable import in_order, with_sorted_sets
+from .stable import in_order
 from .validation import CASE, ENGINE, FLAGS, STRIP, InvalidValue, Node, Schema, subschemas
 
 _HARMLESS_EXTRAS = frozenset({"title", "description", "examples", "deprecated", "readOnly", "writeOnly"})
@@ -134,6 +134,7 @@ class AnswerSchema(GenerateJsonSchema):
 
     Attributes:
         needs_workflow: Whether the type has checks that the schema doesn't express.
+        to_json: Converts a default to JSON. Pydantic would use serializers, which may round or omit fields.
         may_sort: Whether one of them gets a list, and so could change its order.
     """
 
@@ -143,6 +144,7 @@ class AnswerSchema(GenerateJsonSchema):
     def __init__(self) -> None:
         super().__init__()
         self.needs_workflow = self.may_sort = False
+        self.to_json: Callable[[Any], JsonValue] = to_jsonable_python
         self.classes: dict[type, Fields] = {}
         self.custom_types: dict[type, CustomType[Any, Any]] = {}
         self._fields = Fields({})
@@ -400,7 +402,10 @@ class AnswerSchema(GenerateJsonSchema):
         return answer
 
     def encode_default(self, dft: Any) -> Any:
-        return super().encode_default(with_sorted_sets(dft))
+        try:
+            return self.to_json(dft)
+        except InvalidValue as error:
+            raise PydanticSerializationError(str(error)) from None
 
     def union_schema(self, schema: Any) -> Schema:
         answer = super().union_schema(schema)
@@ -545,6 +550,9 @@ def _check_union(variants: list[Schema]) -> None:
         )
     if "decimal" in texts and any(each.get("type") in ("integer", "number") for each in variants):
         raise UnsupportedType("`Decimal` and other numbers can't be told apart in a union. Ask for a `Decimal`.")
+    has_numbers = any("title" in each and "enum" in each and each.get("type") != "string" for each in variants)
+    if has_numbers and {"date", "date-time", "naive-date-time", "time", "duration"} & set(texts):
+        raise UnsupportedType("Pydantic reads the numbers of an `Enum` as times. Use strings as its values.")
     if any("title" in each and "enum" in each for each in variants) and _shares_a_type(variants):
         raise UnsupportedType(
             "An `Enum` and the type of its values can't be told apart in a union. Write the choices as a `Literal`."
@@ -608,18 +616,17 @@ def _valid_values(given: Sequence[Any], node: Node) -> list[JsonValue]:
     return values
 
 
-def schema_of(annotation: Any, named: str) -> tuple[TypeAdapter[Any], Schema, AnswerSchema]:
-    """Returns pydantic's adapter for a type, its JSON Schema, and the generator, which knows more about the type."""
+def schema_of(annotation: Any, named: str, generator: AnswerSchema) -> tuple[TypeAdapter[Any], Schema]:
+    """Returns pydantic's adapter for a type, and its JSON Schema. The generator learns more about the type."""
     if annotation is Upload:
         raise UnsupportedType(
             f"`data_type={named}` is not supported: it only limits a file. Ask for a `flyte.io.File`, or for "
             "`Annotated[flyte.io.File, hitl.Upload(...)]`."
         )
-    generator = AnswerSchema()
     try:
         adapter: TypeAdapter[Any] = TypeAdapter(annotation)
         adapter.rebuild()  # Models with `defer_build=True` have no schema yet.
-        return adapter, generator.generate(adapter.core_schema), generator
+        return adapter, generator.generate(adapter.core_schema)
     except UnsupportedType as error:
         raise UnsupportedType(f"`data_type={named}` is not supported. {error}") from None
     except PydanticOmit:
@@ -719,6 +726,15 @@ def as_python(value: Any) -> Any:
     return None if library == "pandas" and type(value).__name__ in ("NAType", "NaTType") else value
 
 
+def without_gaps(value: Any, *, keep_nan: bool = False) -> Any:
+    """Replaces pandas' missing values, such as NaN and `NaT`, with `None` in plain lists and dicts."""
+    if type(value) is dict:
+        return {key: without_gaps(part, keep_nan=keep_nan) for key, part in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)(without_gaps(part, keep_nan=keep_nan) for part in value)
+    return None if is_missing(as_python(value)) and not (keep_nan and isinstance(value, float)) else value
+
+
 def infer_type(value: object) -> Any:
     """Infers the type of a value, including its parts where JSON would lose their type, such as dates in a `dict`."""
     value = as_python(value)
@@ -737,11 +753,11 @@ def _is_json(value: object) -> bool:
         return type(value) is dict and all(type(key) is str for key in value) and all(map(_is_json, value.values()))
     if isinstance(value, list):
         return type(value) is list and all(map(_is_json, value))
-    return value is None or (type(value) in (str, int, float, bool) and not _is_missing(value))
+    return value is None or (type(value) in (str, int, float, bool) and not is_missing(value))
 
 
 def _type_of_all(values: Sequence[Any]) -> Any:
-    present = [value for value in map(as_python, values) if not _is_missing(value)]
+    present = [value for value in map(as_python, values) if not is_missing(value)]
     kinds = list(dict.fromkeys(map(_kind_of, present)))
     if set(kinds) == {int, float} and all(float(value) == value for value in present):
         kinds = [float]
@@ -751,7 +767,7 @@ def _type_of_all(values: Sequence[Any]) -> Any:
     return Union[tuple(types)] if types else Any  # noqa: UP007
 
 
-def _is_missing(value: object) -> bool:
+def is_missing(value: object) -> bool:
     return value is None or (isinstance(value, float) and math.isnan(value))
 
 

@@ -37,7 +37,7 @@ from .._forms.containers import review_schema
 from .._forms.form import check_sendable
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
 from .._forms.naive_datetimes import with_naive_datetimes
-from .._forms.python_types import as_python
+from .._forms.python_types import as_python, is_missing, without_gaps
 from .._forms.stable import with_sorted_sets
 from .._forms.validation import ROOT, InvalidValue
 from .._storage.blobs import Blobs
@@ -597,7 +597,7 @@ def _suggestions(decision: AnswerSpec[Any], given: Sequence[Any], initial: objec
 
 
 def _suggestion(decision: AnswerSpec[Any], value: Any, number: int, settings: Settings) -> ProvidedValue | None:
-    if value is None:
+    if is_missing(as_python(value)):
         return None
     try:
         return _with_initial(decision, value, settings).initial
@@ -607,7 +607,8 @@ def _suggestion(decision: AnswerSpec[Any], value: Any, number: int, settings: Se
 
 def _item_as_json(item: Any, number: int) -> JsonValue:
     try:
-        text = to_json(with_sorted_sets(item), by_alias=True, inf_nan_mode="strings", fallback=_fallback).decode()
+        shown = with_sorted_sets(without_gaps(item, keep_nan=True))
+        text = to_json(shown, by_alias=True, inf_nan_mode="strings", fallback=_fallback).decode()
         value: JsonValue = json.loads(text)
     except (PydanticSerializationError, ValueError, RecursionError) as error:
         raise InvalidParameter(
@@ -623,6 +624,8 @@ def _item_as_json(item: Any, number: int) -> JsonValue:
 
 def _fallback(value: Any) -> Any:
     plain = as_python(value)
+    if type(value).__name__ in ("Period", "Interval"):  # From pandas.
+        return str(value)
     if plain is value:
         raise TypeError(f"a {type(value).__name__} can't be written as JSON")
     return with_sorted_sets(plain)

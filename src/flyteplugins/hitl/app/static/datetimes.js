@@ -114,17 +114,6 @@ function prepareMoments() {
   }
 }
 
-// Forms with variants have `novalidate`, because hidden variants would fail. So check the visible dates here.
-document.addEventListener("submit", (event) => {
-  if (!event.target.noValidate || event.submitter?.formNoValidate) return;
-  const inputs = Array.from(event.target.querySelectorAll(".is-local input:not([type=hidden])"));
-  const wrong = inputs.find((input) => input.offsetParent && !input.checkValidity());
-  if (!wrong) return;
-  event.preventDefault();
-  event.stopImmediatePropagation();
-  wrong.reportValidity();
-}, true);
-
 // The choice between two moments is part of what the field sends. The app rejects unknown fields.
 document.addEventListener("formdata", ({ formData }) => {
   for (const name of Array.from(formData.keys())) if (name.startsWith("clock.")) formData.delete(name);

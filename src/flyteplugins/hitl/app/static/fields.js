@@ -1,4 +1,4 @@
-// Adds a search box to long lists of choices.
+// Adds a search box to long lists of choices, and checks fields that the browser skips.
 "use strict";
 
 function searchLongLists(form) {
@@ -49,6 +49,18 @@ function choose(choice) {
   choice.selected = true;
   return choice.parentElement.dispatchEvent(new Event("change", { bubbles: true }));
 }
+
+// Forms with variants have `novalidate`, because hidden variants would fail. But a mistyped date or number would be
+// sent as an empty field, so check the visible ones here.
+document.addEventListener("submit", (event) => {
+  if (!event.target.noValidate || event.submitter?.formNoValidate) return;
+  const isWrong = (input) => (input.closest(".is-local") ? !input.checkValidity() : input.validity.badInput);
+  const wrong = Array.from(event.target.querySelectorAll("input")).find((input) => input.offsetParent && isWrong(input));
+  if (!wrong) return;
+  event.preventDefault();
+  event.stopImmediatePropagation();
+  wrong.reportValidity();
+}, true);
 
 const answerForm = document.querySelector("form.answer[data-question]");
 if (answerForm) searchLongLists(answerForm);
