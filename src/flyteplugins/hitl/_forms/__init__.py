@@ -1,9 +1,9 @@
 """Forms: from a Python type to a form, and from a submitted form back to a value.
 
 In the workflow, `python_types` turns the type of a question into a JSON Schema, which is stored with the question.
-`answer_spec` holds that schema and the author's values, and converts the answer to a Python value. `tool_arguments`
-builds such a spec from the signature of a tool. `stable` makes values look the same after a restart.
-`naive_datetimes` adapts the schema to values without a time zone.
+`answer_spec` holds that schema and the author's values, and converts the answer to a Python value. `editor` keeps what
+nobody edited. `tool_arguments` builds such a spec from the signature of a tool. `stable` makes values look the same
+after a restart. `naive_datetimes` adapts the schema to values without a time zone.
 
 In the app, `form` builds the form and reads the answer, from the schema alone. Each kind of field is a `FieldType` in
 `scalars`, `choices`, `containers`, `files` or `frames`, and is registered here. They share the checks in `validation`.
