@@ -104,7 +104,7 @@ async def test_an_app_may_fail_for_a_moment_after_a_slow_start(
     event = await ask()
     waiting = asyncio.ensure_future(event.wait.aio())
     await asyncio.sleep(3.1)
-    states = iter([FAILED] * 2)
+    states = iter([FAILED])
     backend.becomes = lambda ticks: next(states, DEPLOYING)
     while operator.length_hint(states) and not waiting.done():
         await asyncio.wait({waiting}, timeout=0.1)

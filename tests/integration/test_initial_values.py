@@ -407,8 +407,26 @@ def test_records_from_pandas_can_have_gaps_in_text() -> None:
         assert repr(hitl.edit(records, "Correct it.")) == repr(records)
 
 
-def test_a_row_keeps_hidden_data_if_it_is_changed_to_look_like_another() -> None:
-    assert sources(send_edited(list[Score], pages(1, 2), {"value.0.score": "2"})) == [(2, "page 1"), (2, "page 2")]
+@pytest.mark.parametrize("data_type", [list[Score], Annotated[list[Score], AfterValidator(list)]])
+def test_a_row_keeps_hidden_data_if_it_is_changed_to_look_like_another(data_type: Any) -> None:
+    got = send_edited(data_type, pages(1, 2), {"value.0.score": "2", "value.1.score": "5"})
+
+    assert sources(got) == [(2, "page 1"), (5, "page 2")]
+
+
+def test_removing_a_row_does_not_change_the_next_one() -> None:
+    event = ask(list[str], ["a", "b\r\nc"])
+    FilledForm(event).press("remove:value:0").send()
+
+    assert event.wait() == ["b\r\nc"]
+
+
+@pytest.mark.parametrize("container", [list, tuple])
+def test_rows_that_a_program_may_have_swapped_do_not_get_hidden_data(container: Any) -> None:
+    event = ask(list[Score] if container is list else tuple[Score, ...], container(pages(1, 2)))
+    answer_with_json(event, [{"score": 2.5}, {"score": 1.5}])
+
+    assert sources(event.wait()) == [(2.5, "unknown"), (1.5, "unknown")]
 
 
 def test_each_decision_is_compared_with_its_own_suggestion() -> None:
@@ -464,6 +482,15 @@ def test_an_edit_keeps_optional_secrets_and_hidden_fields() -> None:
     value = Connection(host="a", key=SecretStr("hunter2"), region="eu")
 
     assert send_edited(Connection, value, {"value.host": "b"}) == value.model_copy(update={"host": "b"})
+
+
+def test_an_optional_secret_can_be_removed() -> None:
+    event = ask(Connection, Connection(host="a", key=SecretStr("hunter2")))
+    form = FilledForm(event)
+    form.pairs.remove(("value.key.empty", "on"))
+    form.send()
+
+    assert event.wait().key is None
 
 
 def test_a_rejection_does_not_erase_an_optional_secret() -> None:
@@ -776,6 +803,13 @@ class Window(BaseModel):
 def test_an_empty_field_is_naive_if_all_others_are(initial: Any) -> None:
     got = send_edited(Window, initial, {"value.end": "2026-01-01T10:00"})
     assert got.end - got.start == timedelta(hours=1)
+
+
+def test_an_empty_field_can_get_its_time_zone_from_the_fallback() -> None:
+    event = ask(Window, Window(start=NAIVE), on_timeout=Window(start=NAIVE, end=AWARE))
+    FilledForm(event).type({"value.end": "2026-01-01T09:00"}).send()
+
+    assert event.wait() == Window(start=NAIVE, end=AWARE)
 
 
 def test_a_review_keeps_naive_suggestions() -> None:

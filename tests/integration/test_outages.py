@@ -224,6 +224,7 @@ async def test_an_outage_does_not_change_a_plot(proxy: FaultProxy, tmp_path: Pat
 
     proxy.fail(matching("PUT", "/attachments/"), Fault.status(403))
     assert await ask() == await ask()
+    assert sum(method == "PUT" and "/attachments/" in path for method, path in proxy.requests) == 2
 
 
 async def test_a_known_outcome_is_not_forgotten_if_the_store_says_that_it_is_missing(proxy: FaultProxy) -> None:

@@ -302,8 +302,10 @@ def _by_label(options: Any) -> dict[str, Any]:
     from ._forms.python_types import as_python
 
     options = as_python(options)
-    if to_list := getattr(options, "tolist", None) or getattr(options, "to_list", None):
-        options = to_list()  # A column of a data frame.
+    if hasattr(options, "tolist") and not isinstance(options, type):
+        options = options.tolist()  # A column of a data frame.
+    elif type(options).__module__.startswith("polars.series"):
+        options = options.to_list()
     if isinstance(options, type) and issubclass(options, Enum):
         by_label = {_label(member): member for member in options}
     elif isinstance(options, Mapping):

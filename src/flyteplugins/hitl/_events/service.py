@@ -183,7 +183,7 @@ class Service:
         # The task may be killed at any point. So it closes the replaced requests before it creates the new one, and the
         # next attempt closes those that are left.
         earlier, replaced = known.add(request)
-        response = None if earlier is None else await self.response(earlier, is_careful=True)
+        response = None if earlier is None else await self.response(earlier, verify_missing=True)
         if earlier is not None and response is None and (replaced_by := known.replaced_by(earlier)):
             response = await self.replace(earlier, replaced_by)  # Otherwise, it would close while the caller waits.
         if earlier is not None and was_abandoned(response):
@@ -252,13 +252,13 @@ class Service:
         """Raises `AccessDenied` if the caller may not access the request."""
         credentials.check(request.request_id, await self.links())
 
-    async def response(self, request: Request, *, is_careful: bool = False) -> Response | None:
+    async def response(self, request: Request, *, verify_missing: bool = False) -> Response | None:
         """Reads the outcome of a request, or returns `None` while it is open.
 
         Args:
-            is_careful: Checks that the store is up if there is no outcome. See `Store.read_expected`.
+            verify_missing: Checks that the store is up if there is no outcome. See `Store.read_expected`.
         """
-        read = self.store.read_expected if is_careful else self.store.read
+        read = self.store.read_expected if verify_missing else self.store.read
         response = await read(request.response_path, Response)
         if response is not None:
             self._notify_listeners(response)

@@ -155,7 +155,7 @@ class Waiter:
                     validating.add_done_callback(lambda task: task.cancelled() or task.exception())
                 elif validating is not None and validating.done():
                     validating.result()  # Raises the error of the author's function.
-                # After an accepted answer, nobody else rings if the store has failed to show its verdict.
+                # After an accepted answer, read again in case the store briefly reported its verdict as missing.
                 await wait.sleep(_RECHECK_SECONDS if validating is not None and validating.done() else None)
         finally:
             if validating is not None:

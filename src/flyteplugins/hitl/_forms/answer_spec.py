@@ -135,8 +135,7 @@ class PydanticSpec(AnswerSpec[T]):
                 baseline = self._validate(given.untouched)
             except Exception:
                 baseline = UNKNOWN
-        changed = () if is_untouched else self.changes(value, rows)
-        edits = Edits(rows=rows or {}, paths={each.path for each in changed})
+        edits = Edits.of(() if is_untouched else self.changes(value, rows), rows or {})
         return cast(T, self._editor.merge(original, baseline, answer, edits))
 
     def after_deadline(self, value: JsonValue) -> T:

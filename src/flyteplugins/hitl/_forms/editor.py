@@ -17,6 +17,7 @@ from typing import Any
 from pydantic import BaseModel, JsonValue, RootModel, TypeAdapter
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 
+from .._core.types import Change
 from .._text import first_line, short_repr
 from .containers import key_text
 from .form import Rows, matching_rows
@@ -51,13 +52,29 @@ class Edits:
     """What is known about an answer before pydantic validates it.
 
     Attributes:
-        paths: The values that a person changed. A validator may make them look unchanged.
+        edited: The paths of the values that a person changed. A validator may make them look unchanged.
+        touched: The paths of everything that contains a change, or was added or moved.
         is_raw: Whether the author's value is part of a `dict` that stands for a model, so nothing has validated it.
     """
 
     rows: Rows = field(default_factory=dict)
-    paths: Collection[str] = ()
+    edited: Collection[str] = ()
+    touched: Collection[str] = ()
     is_raw: bool = False
+
+    @classmethod
+    def of(cls, changes: Sequence[Change], rows: Rows) -> Edits:
+        edited, touched = set(), set()
+        for change in changes:
+            path = f"{ROOT}.{change.path}" if change.path else ROOT
+            if change.kind == "edited":
+                edited.add(path)
+            elif change.kind == "removed":
+                path = path.rpartition(".")[0]
+            while path and path not in touched:
+                touched.add(path)
+                path = path.rpartition(".")[0]
+        return cls(rows=rows, edited=edited, touched=touched)
 
 
 class ValueEditor:
@@ -73,8 +90,8 @@ class ValueEditor:
         self._schema = schema
 
     def to_json(self, value: Any, normalize: Callable[[Any], Any] = lambda leaf: leaf) -> JsonValue:
-        convert = partial(self.to_json, normalize=normalize)
         """Converts a value to JSON. Missing numbers and dates, such as `NaN`, become `null`."""
+        convert = partial(self.to_json, normalize=normalize)
         value = as_python(value)
         custom_type = _by_class(self._custom_types, value)
         if custom_type is not None:
@@ -135,7 +152,7 @@ class ValueEditor:
             if answer.get_secret_value() or original is None:
                 return answer
             return type(answer)(original) if isinstance(original, (str, bytes)) else original
-        if edits.paths and format_path(path[1:]) in edits.paths:
+        if edits.edited and format_path(path) in edits.edited:
             return answer
         before = original if baseline is UNKNOWN or edits.is_raw else baseline
         is_untouched = before is answer or self._text(before) == self._text(answer)
@@ -186,13 +203,10 @@ class ValueEditor:
         return _container_like(original, parts)
 
     def _merge_list(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
-        rows = edits.rows.get(format_path(path))
-        if rows is None and isinstance(answer, tuple) and len(answer) == len(original):
-            rows = range(len(answer))  # Each position may have its own type.
         if original is answer:
             matches = [(part, part, part) for part in original]
         else:
-            matches = self._match_rows(original, baseline, answer, rows, is_raw=edits.is_raw)
+            matches = self._match_rows(original, baseline, answer, edits, path)
         parts = [
             part if mine is UNKNOWN else self.merge(mine, before, part, edits, (*path, number))
             for number, (mine, before, part) in enumerate(matches)
@@ -200,7 +214,7 @@ class ValueEditor:
         return _container_like(original if _is_like(original, answer, edits) else answer, parts)
 
     def _match_rows(
-        self, original: Any, baseline: Any, answer: Any, rows: Sequence[int | None] | None, *, is_raw: bool
+        self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path
     ) -> list[tuple[Any, Any, Any]]:
         """Returns the original, the baseline and the answer of each row. The first two may be `UNKNOWN`."""
         own_texts, new_texts = list(map(self._text, original)), list(map(self._text, answer))
@@ -209,21 +223,16 @@ class ValueEditor:
             before, texts = list(baseline), list(map(self._text, baseline))
             # Checkboxes have the order of their options, and a validator may have sorted the rows.
             places = matching_rows(texts, own_texts, None)
-            is_moved = any(place not in (None, number) for number, place in enumerate(places))
-            if is_moved or (self._schema.may_sort and texts != new_texts):
+            if not _are_in_place(places) or (self._schema.may_sort and texts != new_texts):
                 found = [place for place in places if place is not None]
-                if texts == new_texts and not is_raw and found == places:  # Unchanged, so keep the author's order.
+                if texts == new_texts and not edits.is_raw and found == places:  # Unchanged: keep the author's order.
                     return [(mine, baseline[at], answer[at]) for mine, at in zip(original, found, strict=True)]
                 before, texts = [UNKNOWN if place is None else baseline[place] for place in places], own_texts
-        sources = matching_rows(texts, new_texts, rows)
-        is_in_place = len(texts) == len(new_texts) and all(row in (None, number) for number, row in enumerate(sources))
-        if self._schema.may_sort and _are_sorted(texts, new_texts, sources):
-            sources = matching_rows(texts, new_texts, None)
-        elif rows is None and is_in_place and (not self._schema.may_sort or sources.count(None) == 1):
-            sources = range(len(texts))  # Nothing has moved, so the other rows were edited.
+        if isinstance(answer, tuple) and len(answer) == len(original) and len(set(map(type, answer))) > 1:
+            return list(zip(original, before, answer, strict=True))  # Each position has its own type.
         return [
             (UNKNOWN, UNKNOWN, part) if row is None else (original[row], before[row], part)
-            for row, part in zip(sources, answer, strict=True)
+            for row, part in zip(_origins(texts, new_texts, edits, path), answer, strict=True)
         ]
 
     def _scalar_to_json(self, value: Any) -> JsonValue:
@@ -297,10 +306,26 @@ def _as_in_a_form(leaf: Any) -> Any:
     return as_in_a_text_area(leaf) if type(leaf) is str else without_secret(leaf)
 
 
-def _are_sorted(before: Sequence[str], after: Sequence[str], sources: Sequence[int | None]) -> bool:
-    """Whether an initial row is somewhere else than the form said."""
-    in_place = {text for row, text in zip(sources, after, strict=True) if row is not None and before[row] == text}
-    return bool(set(before) & set(after) - in_place)
+def _origins(before: Sequence[str], after: Sequence[str], edits: Edits, path: Path) -> Sequence[int | None]:
+    """Returns the index of the initial row that each row comes from, or `None` if it is new or that is unclear."""
+    rows, present = edits.rows.get(format_path(path)), set(after)
+    if rows is not None and matching_rows(before, after, rows) is rows:
+        is_sorted = any(  # By a validator. Then a row that nobody touched is somewhere else.
+            row is not None
+            and before[row] != after[number]
+            and before[row] in present
+            and format_path((*path, number)) not in edits.touched
+            for number, row in enumerate(rows)
+        )
+        if not is_sorted:
+            return rows
+    equal = matching_rows(before, after, None)
+    is_one_edited = rows is None and len(before) == len(after) and _are_in_place(equal) and equal.count(None) == 1
+    return range(len(before)) if is_one_edited else equal
+
+
+def _are_in_place(origins: Sequence[int | None]) -> bool:
+    return all(row in (None, number) for number, row in enumerate(origins))
 
 
 def _with_attributes(value: Any, attributes: Mapping[str, Any]) -> Any:
@@ -338,7 +363,7 @@ def _computed_attributes(fields: Fields, original: Any, baseline: Any, answer: A
 
 
 def _attributes_without_defaults(fields: Fields, answer: Any) -> dict[str, Any]:
-    """Returns attributes that the class has probably computed. For an invalid initial value, nothing says for sure."""
+    """Returns attributes that the class has probably computed. Without a baseline, there is no way to be sure."""
     declared = getattr(answer, "__private_attributes__", None) or getattr(answer, "__dataclass_fields__", {})
     return {
         name: value

@@ -14,7 +14,7 @@ from .._core.types import KEYS
 from .validation import InvalidValue, Schema
 
 AWARE = "x-aware"
-"""Keyword: the type requires a time zone."""
+"""Keyword: `true` if the type requires a time zone, and `false` if only the author's values say that it has none."""
 
 _DATETIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]+)?(?P<zone>Z|[+-][0-9:.]+)?")
 
@@ -29,10 +29,13 @@ def with_naive_datetimes(schema: Schema, *values: JsonValue) -> Schema:
     """
     changed = deepcopy(schema)
     found = [each for value in values for each in _datetimes(changed, changed.get("$defs", {}), value)]
+    for field, _ in found:  # An earlier call may have known only some of the values.
+        field["format"] = "date-time"
+        field.pop(AWARE, None)
     kinds = {has_zone for _, has_zone in found} - {None}
     for field, has_zone in found:
         if has_zone is False or kinds == {False}:
-            field["format"] = "naive-date-time"
+            field |= {"format": "naive-date-time", AWARE: False}
     if any(has_zone and field["format"] == "naive-date-time" for field, has_zone in found):
         raise InvalidValue("Some datetimes have a time zone and others don't, but a field only takes one kind.")
     return changed
@@ -44,14 +47,15 @@ def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tupl
         return
     if "$ref" in schema:
         yield from _datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
-    if schema.get("format") == "date-time" and AWARE not in schema:
+    if schema.get(AWARE) is False or (schema.get("format") == "date-time" and AWARE not in schema):
         if match := _DATETIME.fullmatch(str(value)):
             yield schema, bool(match["zone"])
         elif value is None and not any(keyword.startswith("format") for keyword in schema.keys() - {"format"}):
             yield schema, None  # Unless it has limits, which may have a zone.
     for variant in _variants(schema, value):
         yield from _datetimes(variant, definitions, value)
-    empty = {name: None for name, each in schema.get("properties", {}).items() if each.get("default") is None}
+    required, members = schema.get("required", ()), schema.get("properties", {})
+    empty = {name: None for name, each in members.items() if name in required or each.get("default", "") is None}
     for name, each in (empty | value).items() if isinstance(value, dict) else ():
         yield from _datetimes(schema.get(KEYS), definitions, name)
         member = schema.get("properties", {}).get(name, schema.get("additionalProperties"))

@@ -135,7 +135,7 @@ class AnswerSchema(GenerateJsonSchema):
     Attributes:
         needs_workflow: Whether the type has checks that the schema doesn't express.
         to_json: Converts a default to JSON. Pydantic would use serializers, which may round or omit fields.
-        may_sort: Whether one of them gets a list, and so could change its order.
+        may_sort: Whether a validator gets a list and could reorder it.
     """
 
     # A default that JSON can't express is left to the type: the field is optional.
@@ -276,7 +276,7 @@ class AnswerSchema(GenerateJsonSchema):
                 raise UnsupportedType("`Upload` can't limit the files inside another class. Put it on each `File`.")
 
     def _check_files_and_secrets(self, schema: Schema) -> None:
-        """Checks that the app can find them in a union. Otherwise, a sender could choose the path of a file."""
+        """Checks that the app can find files and secrets in a union. Otherwise, a sender could choose any path."""
         for one, other in permutations(self._variants(schema), 2):
             # Pydantic also reads a `NamedTuple` from an object.
             types = ("array", "object") if "prefixItems" in one else (one.get("type"),)

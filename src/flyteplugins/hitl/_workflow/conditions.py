@@ -251,13 +251,17 @@ class Conditions:
         return task
 
     async def _retry(self, call: Callable[[], Awaitable[T]]) -> T:
-        failures, began = 0, time.monotonic()
+        failures, failing_since = 0, 0.0
         while True:
+            tried_at = time.monotonic()
             try:
                 return await call()
             except Exception as error:
-                is_patient = time.monotonic() - began < REFUSED_SECONDS and not self._exiting.is_set()
-                if _is_refusal(error, is_patient) or isinstance(error, (RequestNotFound, DamagedRecord)):
+                now = time.monotonic()
+                if not failures or now - tried_at > REFUSED_SECONDS:  # A call may last as long as its question.
+                    failing_since = now
+                may_be_restarting = now - failing_since < REFUSED_SECONDS and not self._exiting.is_set()
+                if _is_refusal(error, may_be_restarting) or isinstance(error, (RequestNotFound, DamagedRecord)):
                     raise
                 self._warn(error)
             failures += 1
@@ -470,11 +474,11 @@ async def _on_flyte_loop(call: Callable[[], Awaitable[Any]], harmless: Code) -> 
     return reply
 
 
-def _is_refusal(error: Exception, is_patient: bool) -> bool:
+def _is_refusal(error: Exception, may_be_restarting: bool) -> bool:
     """Whether Flyte would give the same error again. While it restarts, its gateway may reply 403 or 404."""
     code = error.code if isinstance(error, ConnectError) else None
     if code in (Code.UNIMPLEMENTED, Code.PERMISSION_DENIED):
-        return not is_patient
+        return not may_be_restarting
     return code in (Code.INVALID_ARGUMENT, Code.NOT_FOUND, Code.ABORTED)
 
 
