@@ -353,7 +353,7 @@ def test_rows_keep_hidden_data_if_a_validator_sorts_them(typed: str, expected: l
 
     got = send_edited(Annotated[list[Score], by_score], pages(3, 2, 1), {"value.1.score": typed})
 
-    assert sources(got) == [(each, "unknown" if each == float(typed) else f"page {each}") for each in expected]
+    assert sources(got) == [(each, "page 2" if each == float(typed) else f"page {each}") for each in expected]
 
 
 def test_the_right_row_is_removed_if_a_validator_changes_and_sorts_them() -> None:
@@ -414,6 +414,45 @@ def test_a_row_keeps_hidden_data_if_it_is_changed_to_look_like_another(data_type
     assert sources(got) == [(2, "page 1"), (5, "page 2")]
 
 
+def test_moved_rows_of_a_tuple_keep_hidden_data() -> None:
+    event = ask(tuple[Score | None, ...], (*pages(1, 2), None))
+    FilledForm(event).press("down:value:0").send()
+
+    assert sources(event.wait()[:2]) == [(2, "page 2"), (1, "page 1")]
+
+
+def test_a_moved_row_keeps_the_hidden_data_of_its_own_rows() -> None:
+    event = ask(list[list[Score]], [pages(1, 2), pages(3)])
+    FilledForm(event).press("down:value:0").type({"value.0.0.score": "2", "value.0.1.score": "1"}).send()
+
+    assert sources(event.wait()[1]) == [(2, "page 1"), (1, "page 2")]
+
+
+def test_a_renamed_key_keeps_its_hidden_data() -> None:
+    event = ask(dict[str, Score], {"old": score(1), "new": score(2)})
+    FilledForm(event).press("remove:value:0").type({"value.1.key": "old"}).send()
+
+    assert [(key, each._source) for key, each in event.wait().items()] == [("old", "page 2")]
+
+
+def test_a_program_can_edit_one_of_several_equal_rows() -> None:
+    lines = [Line(Decimal(1)) for _ in range(3)]
+    event = ask(list[Line], lines)
+    answer_with_json(event, [{"price": "1"}, {"price": "1"}, {"price": "2"}])
+
+    assert [each.line_id for each in event.wait()] == [each.line_id for each in lines]
+
+
+def test_a_default_keeps_what_a_form_cannot_show() -> None:
+    class Report(BaseModel):
+        best: Score = LateScore(score=1, days=9)
+
+    event = hitl.new_event("report", Report, idempotency_key=uuid4().hex)
+    FilledForm(event).send()
+
+    assert event.wait() == Report()
+
+
 def test_removing_a_row_does_not_change_the_next_one() -> None:
     event = ask(list[str], ["a", "b\r\nc"])
     FilledForm(event).press("remove:value:0").send()
@@ -449,6 +488,8 @@ class Order:
 
     def __post_init__(self) -> None:
         self.total = 2 * self.price
+        self.label = f"{self.price} at {self.due:%H:%M}"
+        self.receipt = uuid4()
 
 
 def test_filling_in_a_missing_value_only_changes_what_depends_on_it() -> None:
@@ -457,7 +498,7 @@ def test_filling_in_a_missing_value_only_changes_what_depends_on_it() -> None:
 
     got = send_edited(Order, order, {"value.price": "10"})
 
-    assert repr(vars(got)) == repr(vars(order) | {"price": 10.0, "total": 20.0})
+    assert repr(vars(got)) == repr(vars(order) | {"price": 10.0, "total": 20.0, "label": "10.0 at 22:00"})
 
 
 @dataclass
@@ -476,6 +517,11 @@ class Connection(BaseModel):
     host: str
     key: SecretStr | None
     region: SkipJsonSchema[str] = "us"
+
+    @field_validator("key", mode="before")
+    @classmethod
+    def none_if_empty(cls, key: Any) -> Any:
+        return key or None
 
 
 def test_an_edit_keeps_optional_secrets_and_hidden_fields() -> None:

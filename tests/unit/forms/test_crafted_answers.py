@@ -146,10 +146,10 @@ def test_models_that_contain_each_other_can_be_nested_in_any_order() -> None:
 
 def test_many_values_cannot_be_nested_deeply() -> None:
     """In the workflow, pydantic would make an error for each, with its whole path."""
-    value: Any = ["x"] * 10_000
-    for _ in range(60):
-        value = [value]
-    assert "nested too deeply" in str(AnswerForm(Any).errors(value))
+    value: Any = {"kind": "steps", "steps": [{"kind": "steps", "steps": []}] * 2_000}
+    for _ in range(28):
+        value = {"kind": "steps", "steps": [value]}
+    assert "Too many values" in str(AnswerForm(Steps).errors(value))
 
 
 def test_long_json_counts_each_time_it_is_checked() -> None:

@@ -196,12 +196,12 @@ def undecided_message(left: int, count: int) -> str:
     return f"{left:,} of {count:,} {are} undecided. Decide on the rest first."
 
 
-def can_be_saved(decisions: Iterable[object], count: int) -> bool:
+def can_be_saved(form: Form, decisions: Iterable[object], count: int) -> bool:
     """Whether decisions are within `DECISION_LIMITS`, in a review of `count` items."""
     size, paths, parts = 0, 0, 1 + count
     for value in decisions:
         size, parts = size + len(canonical_json([value])), parts + count_parts(value) - 1
-        paths += long_path_bytes(value, depth=1)
+        paths += long_path_bytes(value, form.is_recursive, depth=1)
         if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
             return False
     return True
@@ -209,7 +209,7 @@ def can_be_saved(decisions: Iterable[object], count: int) -> bool:
 
 def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
     saved = (*state.decided_after(batch).values(), *state.rows_after(batch).values())
-    if not can_be_saved(saved, review_of(request).count):
+    if not can_be_saved(decision_form(request), saved, review_of(request).count):
         reason = f"All decisions together are too long. {DECISION_LIMITS} Shorten some of them."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
 

@@ -8,7 +8,6 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
-from functools import partial
 from typing import Any, Generic, TypeVar, cast
 
 from pydantic import JsonValue, TypeAdapter, ValidationError
@@ -18,7 +17,7 @@ from .._core.types import KIND, LABELS
 from .._text import short_repr, type_of
 from ..errors import InvalidParameter
 from .choices import ChoiceType
-from .editor import UNKNOWN, Edits, ValueEditor, as_in_a_text_area, without_secret
+from .editor import UNKNOWN, Edits, ValueEditor, as_in_a_text_area
 from .form import Form, Rows, rows_by_item
 from .naive_datetimes import with_naive_datetimes
 from .python_types import (
@@ -135,7 +134,7 @@ class PydanticSpec(AnswerSpec[T]):
                 baseline = self._validate(given.untouched)
             except Exception:
                 baseline = UNKNOWN
-        edits = Edits.of(() if is_untouched else self.changes(value, rows), rows or {})
+        edits = Edits.of(value, () if is_untouched else self.changes(value, rows), rows or {})
         return cast(T, self._editor.merge(original, baseline, answer, edits))
 
     def after_deadline(self, value: JsonValue) -> T:
@@ -267,7 +266,7 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
     name = type_name(data_type)
     generator = AnswerSchema()
     editor = ValueEditor(generator)
-    generator.to_json = partial(editor.to_json, normalize=without_secret)
+    generator.to_json = editor.default_to_json
     adapter, schema = schema_of(to_pydantic_type(data_type), name, generator)
     for part in subschemas(schema):
         if part.get("type") == "string" and not {"format", "enum", "const", "maxLength"} & part.keys():

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import copy
+import dataclasses
+import json
 import math
+import operator
 import pickle
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -12,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 from functools import cached_property, partial
 from inspect import getattr_static
-from typing import Any
+from typing import Any, cast
 
 from pydantic import BaseModel, JsonValue, RootModel, TypeAdapter
 from pydantic_core import PydanticSerializationError, to_jsonable_python
@@ -52,18 +55,20 @@ class Edits:
     """What is known about an answer before pydantic validates it.
 
     Attributes:
+        sent: The answer as JSON.
         edited: The paths of the values that a person changed. A validator may make them look unchanged.
         touched: The paths of everything that contains a change, or was added or moved.
         is_raw: Whether the author's value is part of a `dict` that stands for a model, so nothing has validated it.
     """
 
+    sent: JsonValue = None
     rows: Rows = field(default_factory=dict)
     edited: Collection[str] = ()
     touched: Collection[str] = ()
     is_raw: bool = False
 
     @classmethod
-    def of(cls, changes: Sequence[Change], rows: Rows) -> Edits:
+    def of(cls, sent: JsonValue, changes: Sequence[Change], rows: Rows) -> Edits:
         edited, touched = set(), set()
         for change in changes:
             path = f"{ROOT}.{change.path}" if change.path else ROOT
@@ -74,7 +79,16 @@ class Edits:
             while path and path not in touched:
                 touched.add(path)
                 path = path.rpartition(".")[0]
-        return cls(rows=rows, edited=edited, touched=touched)
+        return cls(sent=sent, rows=rows, edited=edited, touched=touched)
+
+    def sent_at(self, path: Path) -> Any:
+        part: Any = self.sent
+        try:
+            for step in path[1:]:
+                part = part[step]
+        except (LookupError, TypeError):  # A validator has changed the structure.
+            return None
+        return part
 
 
 class ValueEditor:
@@ -92,7 +106,7 @@ class ValueEditor:
     def to_json(self, value: Any, normalize: Callable[[Any], Any] = lambda leaf: leaf) -> JsonValue:
         """Converts a value to JSON. Missing numbers and dates, such as `NaN`, become `null`."""
         convert = partial(self.to_json, normalize=normalize)
-        value = as_python(value)
+        value = normalize(as_python(value))
         custom_type = _by_class(self._custom_types, value)
         if custom_type is not None:
             return convert(custom_type.to_answer(value))
@@ -106,7 +120,25 @@ class ValueEditor:
             return parse_parts(((self._key(key), part) for key, part in value.items()), convert)
         if isinstance(value, (*_SEQUENCES, *_SETS)):
             return parse_items(in_order(value), convert)
-        return self._scalar_to_json(normalize(value))
+        return self._scalar_to_json(value)
+
+    def default_to_json(self, default: Any) -> JsonValue:
+        """Converts the default of a field, or raises `InvalidValue` if a form would send back less than all of it."""
+
+        def check(part: Any) -> Any:
+            fields = _by_class(self._classes, part)
+            is_lossy = fields is not None and not isinstance(part, RootModel) and self._has_hidden_data(part, fields)
+            if is_lossy or (isinstance(part, float) and math.isnan(part)):
+                raise InvalidValue("A form can't show all of it.")
+            return HIDDEN if _is_secret(part) else part
+
+        return self.to_json(default, check)
+
+    def _has_hidden_data(self, value: Any, fields: Fields) -> bool:
+        names = _state(value).keys() - {"__orig_class__"}
+        return type(value) not in self._classes or bool(
+            names - fields.aliases.keys() or getattr(value, "model_extra", 0)
+        )
 
     def copy(self, value: Any) -> Any:
         """Copies a value, with Python's numbers and lists in place of NumPy's.
@@ -148,12 +180,14 @@ class ValueEditor:
 
     def _merge_leaf(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.
-        if hasattr(type(answer), "get_secret_value"):
+        if _is_secret(answer):
             if answer.get_secret_value() or original is None:
                 return answer
             return type(answer)(original) if isinstance(original, (str, bytes)) else original
         if edits.edited and format_path(path) in edits.edited:
             return answer
+        if answer is None and _is_secret(original):  # A validator may have taken the empty field for no secret.
+            return original if edits.sent_at(path) == "" else None
         before = original if baseline is UNKNOWN or edits.is_raw else baseline
         is_untouched = before is answer or self._text(before) == self._text(answer)
         return original if is_untouched and _is_like(original, as_python(answer), edits) else answer
@@ -166,18 +200,19 @@ class ValueEditor:
                 parts[name] = self.merge(mine, getattr(baseline, name, UNKNOWN), part, edits, (*path, alias))
         if not isinstance(original, type(answer)):
             return _with_attributes(answer, parts)
-        computed = {}
-        if baseline is not UNKNOWN:
-            computed = _computed_attributes(fields, original, baseline, answer)
-        elif any(self._exact(part) != self._exact(getattr(original, name)) for name, part in parts.items()):
-            computed = _attributes_without_defaults(fields, answer)
+        if original is answer:
+            return _with_attributes(original, parts)
+        changed = [name for name, part in parts.items() if self._exact(part) != self._exact(getattr(original, name))]
+        computed = {} if baseline is UNKNOWN else _computed_attributes(fields, original, baseline, answer)
+        if changed and not fields.has_more_input and _state(original).keys() - fields.aliases.keys():
+            # The baseline and the answer have lost time zones and secrets, which an attribute may depend on.
+            with suppress(Exception):  # The author's code may raise anything.
+                before, after = (_rebuilt(fields, original, type(answer), each) for each in ({}, parts))
+                computed |= _computed_attributes(fields, original, before, after)
         merged = _with_attributes(original, {**parts, **computed})
-        if original is not answer:
-            _drop_caches(merged)
+        _drop_caches(merged)
         if isinstance(merged, BaseModel) and isinstance(answer, BaseModel):
-            merged.model_fields_set.update(
-                name for name in parts if self._exact(parts[name]) != self._exact(getattr(original, name))
-            )
+            merged.model_fields_set.update(changed)
             if answer.model_extra and merged.model_extra is not None:
                 merged.model_extra.update(answer.model_extra)
         return merged
@@ -185,55 +220,86 @@ class ValueEditor:
     def _merge_map(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         keys: dict[str, Any] = {}
         for key in original:
-            if (other := keys.setdefault(self._key(key), key)) is not key:
+            if (other := keys.setdefault(self._key(key, in_utc=True), key)) is not key:
                 raise InvalidValue(
                     f"The keys {short_repr(other)} and {short_repr(key)} look the same in a form. Rename one."
                 )
-        before = {self._key(key): part for key, part in baseline.items()} if isinstance(baseline, Mapping) else {}
+        before = {
+            self._key(key, in_utc=True): baseline[key] for key in (baseline if isinstance(baseline, Mapping) else ())
+        }
+        texts, rows, sent = list(keys), edits.rows.get(format_path(path)), edits.sent_at(path)
+        sent_keys = {_in_one_spelling(json.dumps(key)): key for key in (sent if isinstance(sent, dict) else ())}
+        origins: dict[str, str | None] = {}  # The form knows which keys were renamed.
+        if rows is not None and matching_rows(texts, list(sent_keys), rows) is rows:
+            origins = {key: None if row is None else texts[row] for key, row in zip(sent_keys, rows, strict=True)}
         parts = {}
         for key, part in answer.items():
-            text = self._key(key)
-            if text not in keys:
+            text = self._key(key, in_utc=True)
+            spelled = _in_one_spelling(json.dumps(text))
+            origin = origins.get(spelled, text) if text else text
+            if origin not in keys:
                 parts[key] = part
                 continue
-            mine = keys[text]
-            edited = self.merge(original[mine], before.get(text, UNKNOWN), part, edits, (*path, text))
+            mine, step = keys[origin], sent_keys.get(spelled, text)
+            edited = self.merge(original[mine], before.get(origin, UNKNOWN), part, edits, (*path, step))
             is_own_key = (isinstance(key, str) and not edits.is_raw) or _is_like(mine, key, edits)
-            parts[as_python(mine) if is_own_key else key] = edited
+            parts[as_python(mine) if origin == text and is_own_key else key] = edited
         return _container_like(original, parts)
 
     def _merge_list(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         if original is answer:
-            matches = [(part, part, part) for part in original]
-        else:
-            matches = self._match_rows(original, baseline, answer, edits, path)
-        parts = [
-            part if mine is UNKNOWN else self.merge(mine, before, part, edits, (*path, number))
-            for number, (mine, before, part) in enumerate(matches)
-        ]
-        return _container_like(original if _is_like(original, answer, edits) else answer, parts)
-
-    def _match_rows(
-        self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path
-    ) -> list[tuple[Any, Any, Any]]:
-        """Returns the original, the baseline and the answer of each row. The first two may be `UNKNOWN`."""
+            return _container_like(original, [self.merge(part, part, part, edits) for part in original])
         own_texts, new_texts = list(map(self._text, original)), list(map(self._text, answer))
-        before, texts = [UNKNOWN] * len(original), own_texts
+        before, texts, items = [UNKNOWN] * len(original), own_texts, list(answer)
         if isinstance(baseline, _SEQUENCES) and len(baseline) == len(original):
             before, texts = list(baseline), list(map(self._text, baseline))
             # Checkboxes have the order of their options, and a validator may have sorted the rows.
             places = matching_rows(texts, own_texts, None)
-            if not _are_in_place(places) or (self._schema.may_sort and texts != new_texts):
-                found = [place for place in places if place is not None]
-                if texts == new_texts and not edits.is_raw and found == places:  # Unchanged: keep the author's order.
-                    return [(mine, baseline[at], answer[at]) for mine, at in zip(original, found, strict=True)]
+            found = [place for place in places if place is not None]
+            if texts == new_texts and found == places and not edits.is_raw:  # Unchanged, so keep the author's order.
+                before, items = [baseline[at] for at in found], [answer[at] for at in found]
+                texts = new_texts = own_texts
+            elif texts != new_texts and (self._schema.may_sort or not _are_in_place(places)):
                 before, texts = [UNKNOWN if place is None else baseline[place] for place in places], own_texts
-        if isinstance(answer, tuple) and len(answer) == len(original) and len(set(map(type, answer))) > 1:
-            return list(zip(original, before, answer, strict=True))  # Each position has its own type.
-        return [
-            (UNKNOWN, UNKNOWN, part) if row is None else (original[row], before[row], part)
-            for row, part in zip(_origins(texts, new_texts, edits, path), answer, strict=True)
+        sent_places = self._sent_places(items, edits.sent_at(path))
+        origins = self._origins(texts, new_texts, sent_places, edits, path)
+        is_mixed = isinstance(answer, tuple) and len(answer) == len(original) and len(set(map(type, answer))) > 1
+        if is_mixed and format_path(path) not in edits.rows:
+            origins = range(len(original))  # Each position has its own type.
+        parts = [
+            part if row is None else self.merge(original[row], before[row], part, edits, (*path, place))
+            for row, part, place in zip(origins, items, sent_places or range(len(items)), strict=True)
         ]
+        return _container_like(original if _is_like(original, answer, edits) else answer, parts)
+
+    def _sent_places(self, answer: Sequence[Any], sent: Any) -> Sequence[int] | None:
+        """Returns where each row was before validation, or `None` if a validator has made that unclear."""
+        if not self._schema.may_sort:
+            return range(len(answer))
+        if not isinstance(sent, list):
+            return None
+        texts = [_in_one_spelling(sorted_json(part)) for part in sent]
+        places = matching_rows(texts, [_in_one_spelling(self._exact(part)) for part in answer], None)
+        return None if None in places or len(sent) != len(answer) else cast("Sequence[int]", places)
+
+    def _origins(
+        self, before: Sequence[str], after: Sequence[str], sent_places: Sequence[int] | None, edits: Edits, path: Path
+    ) -> Sequence[int | None]:
+        """Returns the index of the initial row that each row comes from, or `None` if it is new or that is unclear."""
+        rows, present = edits.rows.get(format_path(path)), set(after)
+        if rows is None or matching_rows(before, after, rows) is not rows:
+            is_one_edited = len(before) == len(after) and sum(map(operator.ne, before, after)) <= 1
+            return range(len(before)) if is_one_edited and rows is None else matching_rows(before, after, None)
+        if sent_places is not None:
+            return [rows[place] for place in sent_places]
+        is_sorted = any(  # Then a row that nobody touched is somewhere else.
+            row is not None
+            and before[row] != after[number]
+            and before[row] in present
+            and format_path((*path, number)) not in edits.touched
+            for number, row in enumerate(rows)
+        )
+        return matching_rows(before, after, None) if is_sorted else rows
 
     def _scalar_to_json(self, value: Any) -> JsonValue:
         if isinstance(value, float):
@@ -244,7 +310,7 @@ class ValueEditor:
             return None if math.isnan(value) else float(value)
         if isinstance(value, datetime):
             return datetime.isoformat(value)  # Pandas would add nanoseconds.
-        if hasattr(type(value), "get_secret_value"):
+        if _is_secret(value):
             return self.to_json(value.get_secret_value())
         try:
             try:
@@ -255,8 +321,8 @@ class ValueEditor:
         except Exception as error:  # Authors' code may raise anything.
             raise InvalidValue(f"{short_repr(value)} can't be converted to JSON: {first_line(error)}.") from None
 
-    def _key(self, key: Any) -> str:
-        return key_text(self.to_json(key))
+    def _key(self, key: Any, *, in_utc: bool = False) -> str:
+        return key_text(self.to_json(_as_in_a_form(key) if in_utc and isinstance(key, datetime) else key))
 
     def _text(self, value: Any) -> str:
         """Returns a text that is equal for values that look the same in a form."""
@@ -292,8 +358,8 @@ def as_in_a_text_area(text: JsonValue) -> JsonValue:
     return text.replace("\r\n", "\n").replace("\r", "\n").replace("\0", "\ufffd")
 
 
-def without_secret(leaf: Any) -> Any:
-    return HIDDEN if hasattr(type(leaf), "get_secret_value") else leaf
+def _is_secret(value: Any) -> bool:
+    return hasattr(type(value), "get_secret_value")
 
 
 def _as_in_a_form(leaf: Any) -> Any:
@@ -303,25 +369,14 @@ def _as_in_a_form(leaf: Any) -> Any:
             return leaf.astimezone(timezone.utc)
     if isinstance(leaf, float) and leaf.is_integer():
         return int(leaf)
-    return as_in_a_text_area(leaf) if type(leaf) is str else without_secret(leaf)
+    if _is_secret(leaf):
+        return None
+    return as_in_a_text_area(leaf) if type(leaf) is str else leaf
 
 
-def _origins(before: Sequence[str], after: Sequence[str], edits: Edits, path: Path) -> Sequence[int | None]:
-    """Returns the index of the initial row that each row comes from, or `None` if it is new or that is unclear."""
-    rows, present = edits.rows.get(format_path(path)), set(after)
-    if rows is not None and matching_rows(before, after, rows) is rows:
-        is_sorted = any(  # By a validator. Then a row that nobody touched is somewhere else.
-            row is not None
-            and before[row] != after[number]
-            and before[row] in present
-            and format_path((*path, number)) not in edits.touched
-            for number, row in enumerate(rows)
-        )
-        if not is_sorted:
-            return rows
-    equal = matching_rows(before, after, None)
-    is_one_edited = rows is None and len(before) == len(after) and _are_in_place(equal) and equal.count(None) == 1
-    return range(len(before)) if is_one_edited else equal
+def _in_one_spelling(text: str) -> str:
+    """Makes JSON comparable. Stored times end with `Z`, and Python's with `+00:00`."""
+    return text.replace('Z"', '+00:00"')
 
 
 def _are_in_place(origins: Sequence[int | None]) -> bool:
@@ -362,16 +417,12 @@ def _computed_attributes(fields: Fields, original: Any, baseline: Any, answer: A
     }
 
 
-def _attributes_without_defaults(fields: Fields, answer: Any) -> dict[str, Any]:
-    """Returns attributes that the class has probably computed. Without a baseline, there is no way to be sure."""
-    declared = getattr(answer, "__private_attributes__", None) or getattr(answer, "__dataclass_fields__", {})
-    return {
-        name: value
-        for name, value in _state(answer).items()
-        if name not in fields.aliases
-        and not callable(getattr(declared.get(name), "default_factory", None))
-        and not _equal(getattr(declared.get(name), "default", UNKNOWN), value)
-    }
+def _rebuilt(fields: Fields, original: Any, cls: type, changes: Mapping[str, Any]) -> Any:
+    """Makes a new object from the fields of another, so that it computes its attributes again."""
+    values = {name: copy.deepcopy(changes.get(name, getattr(original, name))) for name in fields.aliases}
+    if issubclass(cls, BaseModel):
+        return cls.model_validate({fields.aliases[name]: value for name, value in values.items()})
+    return dataclasses.replace(original, **values)
 
 
 def _equal(one: Any, other: Any) -> bool:

@@ -268,6 +268,11 @@ class FormField:
         return any(each.has_own_button() for each in self.walk())
 
     @property
+    def keeps_order(self) -> bool:
+        """Whether it has rows whose order is that of the answer. Sets are sorted."""
+        return self.kind == "map" or (self.kind == "list" and self.can_move)
+
+    @property
     def has_variants(self) -> bool:
         """Whether required fields depend on a choice. Then the browser can't check them."""
         return any(each.kind == "union" for each in self.walk())

@@ -52,7 +52,7 @@ from .validation import (
 T = TypeVar("T")
 
 Rows = Mapping[str, Sequence[int | None]]
-"""By the path of a list: the index of the initial row that each row comes from, or `None` for an added row."""
+"""By the path of a list or map: the index of the initial row that each row comes from, or `None` for an added row."""
 
 
 def matching_rows(
@@ -187,6 +187,10 @@ class Form:
         return self._type.name
 
     @property
+    def is_recursive(self) -> bool:
+        return bool(self._type.node.cyclic)
+
+    @property
     def is_text(self) -> bool:
         """Whether the whole answer is typed as a single text."""
         return isinstance(self._type, TextType)
@@ -247,14 +251,14 @@ class Form:
         if reasons:
             problems = [ValidationProblem(reason, path_of(name)) for name, reason in reasons.items()]
             raise InvalidValue(*problems[:_MAX_FIELD_ERRORS])
-        return _validate_paths(self._validate_size(value))
+        return _validate_paths(self, self._validate_size(value))
 
     def parse_json(self, value: object) -> JsonValue:
         """Validates a JSON value and returns it in the normalized form that is stored."""
         try:
             with validation_budget():
                 # Afterwards too, because defaults and JSON inside of texts add values.
-                return _validate_paths(self._validate_size(self._type.parse_json(self._validate_size(value))))
+                return _validate_paths(self, self._validate_size(self._type.parse_json(self._validate_size(value))))
         except RecursionError:
             raise InvalidValue(_TOO_DEEP) from None
 
@@ -289,8 +293,7 @@ class Form:
         entries = self.fill(value)
         if initial is None or value == initial:
             return entries
-        fields = self.field(entries).walk(only_chosen=True)
-        lists = (each for each in fields if each.kind == "list" and each.can_move)
+        lists = (each for each in self.field(entries).walk(only_chosen=True) if each.keeps_order)
         entries = entries.with_rows_renamed(
             {each.name: _row_names(len(each.rows), (rows or {}).get(each.path)) for each in lists}
         )
@@ -317,10 +320,10 @@ class Form:
         return found if isinstance(found, FileField) else None
 
     def rows(self, entries: FormEntries, budget: PageBudget | None = None) -> dict[str, tuple[int | None, ...]]:
-        """Returns the initial index of each row, or `None` if it was added, for each list by its path."""
+        """Returns the initial index of each row, or `None` if it was added, for each list and map by its path."""
         found: dict[str, tuple[int | None, ...]] = {}
         for each in self.field(entries, budget=budget).walk(only_chosen=True):
-            if each.kind == "list" and each.can_move:  # Sets are sorted, so their rows don't keep their order.
+            if each.keeps_order:
                 if each.rows and not any(row.row.startswith(_UNKNOWN_ROW) for row in each.rows):
                     found[each.path] = tuple(initial_row(row.row) for row in each.rows)
             elif each.members and [member.name for member in each.members] == [
@@ -423,8 +426,8 @@ def _check_control_characters(entries: FormEntries) -> None:
         raise InvalidValue(f"The answer has more than {_MAX_CONTROL_CHARACTERS:,} control characters. Remove them.")
 
 
-def _validate_paths(value: JsonValue) -> JsonValue:
-    if long_path_bytes(_validate_depth(value)) > MAX_PATH_BYTES:
+def _validate_paths(form: Form, value: JsonValue) -> JsonValue:
+    if long_path_bytes(_validate_depth(value), form.is_recursive) > MAX_PATH_BYTES:
         raise InvalidValue("Too many values are under long names, or nested too deeply. Send a simpler answer.")
     return value
 
@@ -455,7 +458,7 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
         raise InvalidValue(f"It is nested too deeply. The limit for a form is {MAX_NAME_STEPS} levels.")
     if count_parts(value) > MAX_PARTS:
         raise InvalidValue(f"It has too many values. The limit is {MAX_PARTS:,}.")
-    _validate_paths(value)
+    _validate_paths(form, value)
     _check_control_characters(entries)
     try:
         form.field(entries)

@@ -50,15 +50,18 @@ MAX_PATH_BYTES = 32 * 1024 * 1024
 _SHORT_PATH_BYTES = 100
 
 
-def long_path_bytes(value: object, path_bytes: int = 0, depth: int = 0) -> int:
-    """Adds up the long paths of all parts of a JSON value. Pydantic copies the path into each of its errors."""
-    # With recursive unions, each level adds both errors and long steps to their paths.
-    total = max(path_bytes + 4 * depth**2 - _SHORT_PATH_BYTES, 0)
+def long_path_bytes(value: object, is_recursive: bool, path_bytes: int = 0, depth: int = 0) -> int:
+    """Adds up the long paths of all parts of a JSON value. Pydantic copies the path into each of its errors.
+
+    Args:
+        is_recursive: Whether its type is. Then each level may add both errors and long steps to their paths.
+    """
+    total = max(path_bytes + (4 * depth**2 if is_recursive else 0) - _SHORT_PATH_BYTES, 0)
     if isinstance(value, dict):
         for name, part in value.items():
-            total += long_path_bytes(part, path_bytes + len(name.encode(errors="replace")), depth + 1)
+            total += long_path_bytes(part, is_recursive, path_bytes + len(name.encode(errors="replace")), depth + 1)
     elif isinstance(value, list):
-        total += sum(long_path_bytes(part, path_bytes, depth + 1) for part in value)
+        total += sum(long_path_bytes(part, is_recursive, path_bytes, depth + 1) for part in value)
     return total
 
 
