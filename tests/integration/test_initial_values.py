@@ -444,8 +444,12 @@ def test_a_program_can_edit_one_of_several_equal_rows() -> None:
 
 
 def test_a_default_keeps_what_a_form_cannot_show() -> None:
+    class Share(BaseModel):
+        percent: Annotated[float, AfterValidator(lambda percent: percent / 100)]
+
     class Report(BaseModel):
         best: Score = LateScore(score=1, days=9)
+        share: Share = Share(percent=50)
 
     event = hitl.new_event("report", Report, idempotency_key=uuid4().hex)
     FilledForm(event).send()

@@ -126,19 +126,18 @@ class ValueEditor:
         """Converts the default of a field, or raises `InvalidValue` if a form would send back less than all of it."""
 
         def check(part: Any) -> Any:
-            fields = _by_class(self._classes, part)
-            is_lossy = fields is not None and not isinstance(part, RootModel) and self._has_hidden_data(part, fields)
-            if is_lossy or (isinstance(part, float) and math.isnan(part)):
+            is_object = _by_class(self._classes, part) is not None
+            if (is_object and not self._survives_a_form(part)) or (isinstance(part, float) and math.isnan(part)):
                 raise InvalidValue("A form can't show all of it.")
             return HIDDEN if _is_secret(part) else part
 
         return self.to_json(default, check)
 
-    def _has_hidden_data(self, value: Any, fields: Fields) -> bool:
-        names = _state(value).keys() - {"__orig_class__"}
-        return type(value) not in self._classes or bool(
-            names - fields.aliases.keys() or getattr(value, "model_extra", 0)
-        )
+    def _survives_a_form(self, value: Any) -> bool:
+        with suppress(Exception):  # The author's code may raise anything.
+            again = TypeAdapter(type(value)).validate_json(json.dumps(self.to_json(value)))
+            return type(value) in self._classes and _equal(again, value)
+        return False
 
     def copy(self, value: Any) -> Any:
         """Copies a value, with Python's numbers and lists in place of NumPy's.
@@ -203,6 +202,8 @@ class ValueEditor:
         if original is answer:
             return _with_attributes(original, parts)
         changed = [name for name, part in parts.items() if self._exact(part) != self._exact(getattr(original, name))]
+        if fields.has_more_input and not changed and format_path(path) not in edits.touched:
+            fields = replace(fields, has_more_input=False)  # Nobody has changed that input.
         computed = {} if baseline is UNKNOWN else _computed_attributes(fields, original, baseline, answer)
         if changed and not fields.has_more_input and _state(original).keys() - fields.aliases.keys():
             # The baseline and the answer have lost time zones and secrets, which an attribute may depend on.
