@@ -118,6 +118,30 @@ def test_apply_a_decision_to_similar_items_and_undo_it(app: LocalApp, page: Page
     assert app.decisions(request) == {0: False}
 
 
+class Tag(BaseModel, extra="allow"):
+    name: str
+
+
+def test_a_copied_decision_does_not_get_the_hidden_data_of_other_rows(app: LocalApp, page: Page) -> None:
+    tags = [Tag.model_validate({"name": name, "source": name}) for name in "ab"]
+    request = app.review(["same", "same"], list[Tag], initial=[tags, tags[::-1]])
+    app.open(page, request)
+    ready(page)
+    page.get_by_role("button", name="Save and continue").click()
+    heading(page, 2, 2)
+    page.get_by_role("button", name="Previous").click()
+    heading(page, 1, 2)
+    page.get_by_role("button", name="Apply to similar").click()
+    confirm(page, "Apply")
+    expect(page.locator("#review-decided")).to_have_text("2")
+    all_kept(page)
+    page.locator("#review-submit").evaluate("form => form.requestSubmit()")
+    confirm(page, "Submit")
+    expect(accepted(page)).to_be_visible()
+
+    assert request.wait() == [tags, tags]
+
+
 def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser: Browser) -> None:
     request = app.review(texts(12))
     context = browser.new_context()

@@ -41,7 +41,7 @@ from pydantic.json_schema import SkipJsonSchema
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import DeadlinePassed, InvalidParameter, UnsupportedType
-from tests.support.pages import FilledForm, get_status
+from tests.support.pages import FilledForm, Page, get_status
 from tests.support.scripts import Link
 from tests.support.shapes import SHAPES
 from tests.support.sites import LocalApp, local_app
@@ -347,6 +347,13 @@ def test_checkboxes_can_start_in_any_order() -> None:
     assert send_unchanged(Grant, Grant(["admin", "read"])) == Grant(["admin", "read"])
 
 
+def test_a_validator_does_not_make_untouched_checkboxes_count_as_edited() -> None:
+    event = ask(Annotated[list[Grant], AfterValidator(list)], [Grant(["admin", "read"]), Grant(["read"])])
+    answer_with_json(event, [{"rights": ["read", "admin"]}, {"rights": []}])
+
+    assert event.wait() == [Grant(["admin", "read"]), Grant([])]
+
+
 @pytest.mark.parametrize(("typed", "expected"), [("0.5", [0.5, 1, 3]), ("9", [1, 3, 9])])
 def test_rows_keep_hidden_data_if_a_validator_sorts_them(typed: str, expected: list[float]) -> None:
     by_score = AfterValidator(lambda scores: sorted(scores, key=lambda each: each.score))
@@ -548,6 +555,16 @@ def test_a_rejection_does_not_erase_an_optional_secret() -> None:
     FilledForm(event).type({"value.host": "b"}).send()
 
     assert correct_rejected_answer(event, "b", "c").key == SecretStr("hunter2")
+
+
+def test_a_new_secret_must_be_typed_again_after_an_error() -> None:
+    event = ask(tuple[Connection, int], (Connection(host="a", key=SecretStr("old")), 1))
+    pairs = FilledForm(event).type({"value.0.key": "new", "value.1": "many"}).pairs
+    page = Page(httpx.post(f"{event.endpoint}/submit", data=dict(pairs)).text)
+    event.cancel()
+
+    [secret] = (each for each in page.find("input") if each.get("type") == "password")
+    assert ("required" in secret, secret["value"], "value.0.key.empty" in page.fields) == (True, "", False)
 
 
 def test_a_program_can_edit_a_row_in_place() -> None:
@@ -853,6 +870,13 @@ class Window(BaseModel):
 def test_an_empty_field_is_naive_if_all_others_are(initial: Any) -> None:
     got = send_edited(Window, initial, {"value.end": "2026-01-01T10:00"})
     assert got.end - got.start == timedelta(hours=1)
+
+
+def test_new_rows_are_naive_if_all_other_fields_are() -> None:
+    event = ask(tuple[datetime, list[datetime]], (NAIVE, []))
+    FilledForm(event).press("add:value.1").type({"value.1.n0": "2026-01-01T09:00"}).send()
+
+    assert event.wait() == (NAIVE, [NAIVE])
 
 
 def test_an_empty_field_can_get_its_time_zone_from_the_fallback() -> None:

@@ -170,7 +170,8 @@ class TestSecret:
         form = self.answer.form
 
         assert form.text("hunter2 pass") == "••••••••"
-        assert dict(form.fill("hunter2 pass")) == {"value": ""}
+        assert dict(form.fill("hunter2 pass")) == {"value": "••••••••"}
+        assert form.field(form.fill("hunter2 pass")).text == ""
         assert form.changes("hunter2 pass", "another one") == ()
 
     def test_default_is_not_stored(self) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -93,12 +93,13 @@ async def save_decisions(
     decisions: Sequence[Decision],
     *,
     withdrawn: Sequence[int] = (),
+    copied: Collection[int] = (),
     responder: str | None = None,
     idempotency_key: str | None = None,
 ) -> ReviewState:
     """Stores decisions, all of them or none, and returns all decisions made so far.
 
-    The `withdrawn` items become undecided again.
+    The `withdrawn` items become undecided again. The `copied` items get the form of another, so their rows are new.
     """
     await service.authorize(request, credentials)
     await service.check_open(request)
@@ -108,7 +109,7 @@ async def save_decisions(
     batch = Batch.model_construct(
         nonce=nonce_for(request.request_id, idempotency_key),
         decided=decided,
-        rows=rows,
+        rows={number: each for number, each in rows.items() if number not in copied},
         withdrawn=tuple(withdrawn),
         responder=responder,
         made_at=service.clock.now(),
@@ -236,7 +237,7 @@ def _validate_decisions(
             raise InvalidAnswer(*_errors_for_items(items, error.errors)) from None
         checked.update(dict.fromkeys(items, value))
         found: RowOrigins = {}
-        if isinstance(decision, FormEntries) and isinstance(value, (list, dict)) and len(items) == 1:
+        if isinstance(decision, FormEntries) and isinstance(value, (list, dict)):
             with suppress(BodyTooLarge):  # Nobody fills in that many forms at once.
                 found = form.rows(decision, budget)
         rows.update(dict.fromkeys(items, found))

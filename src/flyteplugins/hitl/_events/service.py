@@ -279,7 +279,7 @@ class Service:
         links = await self.links()
 
         def decrypt(secret: JsonValue) -> JsonValue:
-            return links.decrypt(request.request_id, secret) if isinstance(secret, str) else secret
+            return links.decrypt(request.request_id, secret) if secret and isinstance(secret, str) else secret
 
         locate = partial(self.uploads.as_file, request.request_id)
         form = Form(request.question.answer_schema)
@@ -345,7 +345,8 @@ class Service:
         if question.table is not None:
             value = await validate_changes(self.store, question.table, value)
         value = await self.uploads.resolve(request.request_id, question, value)
-        seal = {"secret": lambda secret: links.encrypt(request.request_id, str(secret))}
+        # An empty one stays empty, so that a form can tell that the initial secret was kept.
+        seal = {"secret": lambda secret: secret and links.encrypt(request.request_id, str(secret))}
         return response.model_copy(
             update={"value": await in_thread(Form(question.answer_schema).transform, value, seal)}
         )

@@ -392,7 +392,7 @@ def _read_list(text: str) -> object:
 VARIANT = "type"
 """The form entry that says which type was chosen."""
 
-EMPTY = "empty"
+_EMPTY = "empty"
 """The form entry that distinguishes an empty string from no answer."""
 
 _JSON_TYPES: Mapping[type, tuple[str, ...]] = {
@@ -435,7 +435,7 @@ class OptionalType(FieldType):
         entries.require(name)
         if self.is_compound:
             return self.inner.parse_form(entries, nested_name(name, GIVEN)) if entries.rows(name) else None
-        is_empty_text = self._is_text and entries.one(nested_name(name, EMPTY)) is not None
+        is_empty_text = self._is_text and entries.one(nested_name(name, _EMPTY)) is not None
         if not entries.rows(name) and not is_empty_text:
             entries.skip(nested_name(name, EXACT))
             return None
@@ -450,7 +450,7 @@ class OptionalType(FieldType):
         if value is None:
             return
         if value == "" and self._is_text:
-            yield nested_name(name, EMPTY), "on"
+            yield nested_name(name, _EMPTY), "on"
         if self.is_compound:
             yield name, GIVEN
             name = nested_name(name, GIVEN)
@@ -466,7 +466,7 @@ class OptionalType(FieldType):
         field = self.inner.field(replace(context, is_required=False, label=label))
         field = replace(field, description=str(self.node.get("description") or field.description))
         if isinstance(self.inner, TextType):
-            return replace(field, is_empty_text=context.entries.one(nested_name(context.name, EMPTY)) is not None)
+            return replace(field, is_empty_text=context.entries.one(nested_name(context.name, _EMPTY)) is not None)
         nothing = Choice(key="", label="No answer", is_chosen=not context.entries.one(context.name))
         # First in a dropdown, last among buttons.
         choices = (nothing, *field.choices) if field.kind == "select" else (*field.choices, nothing)

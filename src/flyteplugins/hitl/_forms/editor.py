@@ -257,10 +257,12 @@ class ValueEditor:
             # Checkboxes have the order of their options, and a validator may have sorted the rows.
             places = matching_rows(texts, own_texts, None)
             found = [place for place in places if place is not None]
+            # If it also changes them, nothing shows that. Objects are safe, because they have been through it before.
+            may_be_shuffled = self._schema.may_sort and not any(_by_class(self._classes, part) for part in original)
             if texts == new_texts and found == places and not edits.is_raw:  # Unchanged, so keep the author's order.
                 before, items = [baseline[at] for at in found], [answer[at] for at in found]
                 texts = new_texts = own_texts
-            elif texts != new_texts and (self._schema.may_sort or not _are_in_place(places)):
+            elif texts != new_texts and (may_be_shuffled or not _are_in_place(places)):
                 before, texts = [UNKNOWN if place is None else baseline[place] for place in places], own_texts
         sent_places = self._sent_places(items, edits.sent_at(path))
         origins = self._origins(texts, new_texts, sent_places, edits, path)

@@ -14,7 +14,7 @@ from pydantic import JsonValue
 
 from .._core.types import KIND, Change
 from ..errors import BodyTooLarge
-from .choices import EMPTY, VARIANT, ApprovalType, ToolCallType
+from .choices import VARIANT, ApprovalType, ToolCallType
 from .field_type import (
     Choice,
     FieldContext,
@@ -294,12 +294,9 @@ class Form:
         if initial is None or value == initial:
             return entries
         lists = (each for each in self.field(entries).walk(only_chosen=True) if each.keeps_order)
-        entries = entries.with_rows_renamed(
+        return entries.with_rows_renamed(
             {each.name: _row_names(len(each.rows), (rows or {}).get(each.path)) for each in lists}
         )
-        # Secrets are empty again, which must still keep the initial ones.
-        markers = {nested_name(name, EMPTY) for name in self.secret_names(entries)}
-        return FormEntries((*entries, *(pair for pair in self.fill(initial) if pair[0] in markers)))
 
     def field(
         self, entries: FormEntries, errors: Iterable[tuple[str, str]] = (), budget: PageBudget | None = None

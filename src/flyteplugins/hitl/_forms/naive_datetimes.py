@@ -28,7 +28,9 @@ def with_naive_datetimes(schema: Schema, *values: JsonValue) -> Schema:
         InvalidValue: The values have both kinds of time for the same field.
     """
     changed = deepcopy(schema)
-    found = [each for value in values for each in _datetimes(changed, changed.get("$defs", {}), value)]
+    found = [
+        each for value in values if value is not None for each in _datetimes(changed, changed.get("$defs", {}), value)
+    ]
     for field, _ in found:  # An earlier call may have known only some of the values.
         field["format"] = "date-time"
         field.pop(AWARE, None)
@@ -45,17 +47,16 @@ def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tupl
     """Yields the schema of each plain `datetime` in a value, and whether it has a time zone; `None` if it's empty."""
     if not isinstance(schema, dict):
         return
+    if value in (None, [], {}):
+        yield from ((each, None) for each in _empty_fields(schema, definitions, set()))
+        return
     if "$ref" in schema:
         yield from _datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
-    if schema.get(AWARE) is False or (schema.get("format") == "date-time" and AWARE not in schema):
-        if match := _DATETIME.fullmatch(str(value)):
-            yield schema, bool(match["zone"])
-        elif value is None and not any(keyword.startswith("format") for keyword in schema.keys() - {"format"}):
-            yield schema, None  # Unless it has limits, which may have a zone.
+    if _is_plain(schema) and (match := _DATETIME.fullmatch(str(value))):
+        yield schema, bool(match["zone"])
     for variant in _variants(schema, value):
         yield from _datetimes(variant, definitions, value)
-    required, members = schema.get("required", ()), schema.get("properties", {})
-    empty = {name: None for name, each in members.items() if name in required or each.get("default", "") is None}
+    empty = dict.fromkeys(_empty_members(schema))
     for name, each in (empty | value).items() if isinstance(value, dict) else ():
         yield from _datetimes(schema.get(KEYS), definitions, name)
         member = schema.get("properties", {}).get(name, schema.get("additionalProperties"))
@@ -63,6 +64,32 @@ def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tupl
     for number, each in enumerate(value if isinstance(value, list) else ()):
         fixed = schema.get("prefixItems", ())
         yield from _datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)
+
+
+def _is_plain(schema: Schema) -> bool:
+    return schema.get(AWARE) is False or (schema.get("format") == "date-time" and AWARE not in schema)
+
+
+def _empty_members(schema: Schema) -> list[str]:
+    """The members of an object that a form starts without a value for."""
+    members, required = schema.get("properties", {}), schema.get("required", ())
+    return [name for name, each in members.items() if name in required or each.get("default", "") in (None, [], {})]
+
+
+def _empty_fields(schema: Any, definitions: Any, seen: set[str]) -> Iterator[Schema]:
+    """Yields each plain `datetime` that a person could fill in, unless it has limits, which may have a time zone."""
+    if not isinstance(schema, dict) or schema.get("$ref") in seen:
+        return
+    if _is_plain(schema) and not any(keyword.startswith("format") for keyword in schema.keys() - {"format"}):
+        yield schema
+    inner = [*schema.get("anyOf", ()), *schema.get("oneOf", ()), *schema.get("prefixItems", ())]
+    inner += [schema.get(keyword) for keyword in ("items", "additionalProperties", KEYS)]
+    inner += [schema["properties"][name] for name in _empty_members(schema)]
+    if "$ref" in schema:
+        seen.add(schema["$ref"])
+        inner.append(definitions.get(schema["$ref"].rpartition("/")[2]))
+    for each in inner:
+        yield from _empty_fields(each, definitions, seen)
 
 
 def _variants(schema: Schema, value: JsonValue) -> list[Any]:

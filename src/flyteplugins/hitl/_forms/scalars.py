@@ -353,6 +353,16 @@ class SecretType(TextType):
     def to_text(self, value: JsonValue) -> str:
         return ""  # Never send a secret to a browser: neither a default, nor one that was typed and rejected.
 
+    def entries(self, value: JsonValue, name: str) -> Iterator[Pair]:
+        yield name, HIDDEN if value else ""
+
+    def field(self, context: FieldContext) -> FormField:
+        field = super().field(context)
+        if not field.text:
+            return field
+        # The page doesn't get what was typed. If the field could stay empty, nobody would notice that it's gone.
+        return replace(field, text="", is_required=True, hint=f"If this is empty, type it again. {field.hint}")
+
     def format(self, value: JsonValue) -> FormattedValue:
         return FormattedValue(text=HIDDEN)
 

@@ -162,6 +162,7 @@ class DecisionBody(BaseModel):
     entries: Annotated[list[Annotated[list[str], Field(min_length=2, max_length=2)]], Field(fail_fast=True)] | None = (
         Field(default=None, description="The decision as a form sends it. Accepted instead of `value`.")
     )
+    copied: bool = Field(default=False, description="Whether `entries` come from the form of another item.")
 
     @property
     def sent_value(self) -> object:

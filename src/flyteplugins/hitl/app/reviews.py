@@ -472,6 +472,7 @@ async def save_progress(http_request: HttpRequest) -> SavedDecisions:
         body.credentials,
         [(each.items, each.sent_value) for each in body.decisions],
         withdrawn=body.withdrawn,
+        copied={number for each in body.decisions if each.copied for number in each.items},
         responder=responder_of(http_request),
         idempotency_key=body.key,
     )

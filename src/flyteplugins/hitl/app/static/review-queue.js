@@ -112,7 +112,8 @@ class ReviewQueue {
         continue;
       }
       const spelled = JSON.stringify(entries);
-      if (!same.has(spelled)) same.set(spelled, { items: [], entries });
+      const own = entries.filter(([name]) => name !== "copied"); // It marks the entries of another item's form.
+      if (!same.has(spelled)) same.set(spelled, { items: [], entries: own, copied: own.length < entries.length });
       same.get(spelled).items.push(number);
     }
     const body = { request_id: this.request, token: this.token, key: batch.key, decisions: [...same.values()], withdrawn };

@@ -340,7 +340,7 @@ class Review {
     }
     const rest = alike.filter((each) => each !== number && !this.decided.has(each));
     if (!rest.length) return announce("There are no similar undecided items.");
-    const entries = this.isChoice ? [["value", this.decided.get(number)]] : this.forms.saved;
+    const entries = this.isChoice ? [["value", this.decided.get(number)]] : [...this.forms.saved, ["copied", ""]];
     const words = this.isChoice ? `“${this.labelOf(this.decided.get(number))}”` : "this decision";
     const more = rest.length === 1 ? "1 more item" : `${rest.length.toLocaleString("en")} more items`;
     if (!(await askFirst(`Apply ${words} to ${more} like this one?`, "Apply"))) return undefined;
