@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import io
+import json
 import os
 import queue
 from collections.abc import Callable, Iterator
@@ -103,7 +104,7 @@ async def test_the_next_run_asks_an_interrupted_question(
     await asyncio.to_thread(process.exit)
 
 
-@pytest.mark.parametrize("folder", ["/responses/", "/progress/"])
+@pytest.mark.parametrize("folder", ["/responses/", "/00000000.json", "/00000001.json"])
 async def test_the_next_run_continues_a_review_even_if_the_store_says_that_it_is_missing(
     folder: str, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -111,15 +112,17 @@ async def test_the_next_run_continues_a_review_even_if_the_store_says_that_it_is
     with entered(task_context(tmp_path)):
         first = await hitl.new_review.aio(["a", "b"])
     body = {"request_id": first.request_id, "token": Link(first.form_url).token}
-    decisions = [{"items": [0], "value": True}]
-    await asyncio.to_thread(httpx.post, f"{first.endpoint}/review/progress", json=body | {"decisions": decisions})
+    for value in (True, False):
+        decisions = [{"items": [0], "value": value}]
+        await asyncio.to_thread(httpx.post, f"{first.endpoint}/review/progress", json=body | {"decisions": decisions})
     await asyncio.to_thread(process.exit)
     proxy.fail(matching("GET", folder), NO_SUCH_KEY)
 
     with entered(task_context(tmp_path)):
         second = await hitl.new_review.aio(["a", "b"])
 
-    assert (await second.status.aio(), len(stored(f"progress/{second.request_id}"))) == ("pending", 1)
+    [copied] = stored(f"progress/{second.request_id}")
+    assert (await second.status.aio(), json.loads(copied)["decided"]) == ("pending", {"0": False})
     await asyncio.to_thread(process.exit)
 
 

@@ -237,6 +237,13 @@ async def test_a_known_outcome_is_not_forgotten_if_the_store_says_that_it_is_mis
     assert await event.status.aio() == "completed"
 
 
+async def test_a_question_is_found_even_if_the_store_says_that_it_is_missing(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("pay", int)
+    proxy.fail(matching("GET", "/requests/"), NO_SUCH_KEY)
+
+    assert (await asyncio.to_thread(httpx.get, event.form_url, timeout=60)).status_code == 200
+
+
 async def test_an_accepted_answer_arrives_even_if_the_store_says_that_its_verdict_is_missing(proxy: FaultProxy) -> None:
     def accept(number: int) -> None:
         proxy.fail(matching("GET", "/verdicts/"), NO_SUCH_KEY)

@@ -472,9 +472,11 @@ class Progress:
 
     async def copy(self, source_id: str, request_id: str, now: datetime) -> None:
         """Starts the log of a review that is asked again with the earlier decisions. Safe to repeat."""
-        if await self._store.read_expected(_batch_path(source_id, 0), Batch) is None:
-            return
-        if (state := await self.review_state(source_id)).decided:
+        state = await self.review_state(source_id)
+        # If the store wrongly said that an entry is missing, the log goes on.
+        while await self._store.read_expected(_batch_path(source_id, state.number), Batch):
+            state = await self.review_state(source_id)
+        if state.decided:
             batch = Batch(nonce=new_nonce(), decided=dict(state.decided), rows=dict(state.rows), made_at=now)
             await self._store.create(_batch_path(request_id, 0), batch)
 

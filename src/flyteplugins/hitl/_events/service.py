@@ -220,7 +220,7 @@ class Service:
 
         async def read() -> Request | None:
             try:
-                request = await self.store.read(request_path(request_id), Request)
+                request = await self.store.read_expected(request_path(request_id), Request)
             finally:
                 self._reads.pop(request_id, None)
             shared = request and self._in_use.setdefault(request_id, request)
