@@ -76,6 +76,15 @@ def test_saved_decisions_become_the_answer(site: Site) -> None:
     assert outcome.value == [True, True, True]
 
 
+def test_the_origins_of_rows_do_not_count_toward_the_limit_for_decisions(site: Site) -> None:
+    link = ask(site, 4000, list[tuple[int]])
+    entries = [("value", str(row)) for row in range(60)] + [(f"value.{row}.0", "1") for row in range(60)]
+    decisions = [{"items": [*range(4000)], "entries": entries}]
+    body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+
+    assert site.client.post("/review/progress", json=body).status_code == 200
+
+
 def test_decisions_with_one_invalid_value_are_not_saved(site: Site) -> None:
     link = ask(site, data_type=int)
     reply = save_decisions(site, link, {0: 1, 1: "many", 2: 3})

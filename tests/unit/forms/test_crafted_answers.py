@@ -146,10 +146,10 @@ def test_models_that_contain_each_other_can_be_nested_in_any_order() -> None:
 
 def test_many_values_cannot_be_nested_deeply() -> None:
     """In the workflow, pydantic would make an error for each, with its whole path."""
-    value: Any = {"kind": "steps", "steps": [{"kind": "steps", "steps": []}] * 2_000}
-    for _ in range(28):
+    value: Any = {"kind": "steps", "steps": [{"kind": "steps", "steps": []}] * 10_000}
+    for _ in range(4):
         value = {"kind": "steps", "steps": [value]}
-    assert "Too many values" in str(AnswerForm(Steps).errors(value))
+    assert "Too many values" in str(AnswerForm(Annotated[Steps, BeforeValidator(dict)]).errors(value))
 
 
 def test_long_json_counts_each_time_it_is_checked() -> None:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from itertools import islice
+from itertools import accumulate, islice
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
@@ -66,6 +66,7 @@ DECISION_LIMITS = (
     "names, counting each name once for every value under it."
 )
 
+_MAX_ROWS_BYTES = 1024 * 1024  # Enough for a few lists in each of 10,000 decisions.
 _ITEMS_AT_ONCE = 500
 
 
@@ -114,7 +115,7 @@ async def save_decisions(
         responder=responder,
         made_at=service.clock.now(),
     )
-    await in_thread(_check_size, request, await service.progress.review_state(request.request_id), batch)
+    batch = await in_thread(_within_limits, request, await service.progress.review_state(request.request_id), batch)
     state = await service.progress.add(request.request_id, batch)
     # If the review was closed meanwhile, these decisions may not be part of the outcome, so don't confirm them.
     await service.check_open(request)
@@ -199,20 +200,22 @@ def undecided_message(left: int, count: int) -> str:
 
 def can_be_saved(form: Form, decisions: Iterable[object], count: int) -> bool:
     """Whether decisions are within `DECISION_LIMITS`, in a review of `count` items."""
-    size, paths, parts = 0, 0, 1 + count
+    size, paths, parts, level_bytes = 0, 0, 1 + count, form.level_bytes
     for value in decisions:
         size, parts = size + len(canonical_json([value])), parts + count_parts(value) - 1
-        paths += long_path_bytes(value, form.is_recursive, depth=1)
+        paths += long_path_bytes(value, level_bytes, level_bytes)
         if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
             return False
     return True
 
 
-def _check_size(request: Request, state: ReviewState, batch: Batch) -> None:
-    saved = (*state.decided_after(batch).values(), *state.rows_after(batch).values())
-    if not can_be_saved(decision_form(request), saved, review_of(request).count):
+def _within_limits(request: Request, state: ReviewState, batch: Batch) -> Batch:
+    """Rejects a batch that is too large. If only its rows are, it goes without them, like an answer in JSON."""
+    if not can_be_saved(decision_form(request), state.decided_after(batch).values(), review_of(request).count):
         reason = f"All decisions together are too long. {DECISION_LIMITS} Shorten some of them."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
+    sizes = accumulate(len(to_json(rows)) for rows in state.rows_after(batch).values())
+    return batch.model_copy(update={"rows": {}}) if any(size > _MAX_ROWS_BYTES for size in sizes) else batch
 
 
 @validation_budget()

@@ -29,6 +29,7 @@ from .python_types import (
     without_gaps,
 )
 from .validation import (
+    LEVEL_BYTES,
     InvalidValue,
     Node,
     ValidationProblem,
@@ -273,6 +274,8 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
             part["maxLength"] = max_characters
     _add_labels(schema, labels, name)
     tidy_defaults(schema)
+    if generator.needs_workflow and Node.at_root(schema).cyclic:
+        schema[LEVEL_BYTES] = 200  # Measured: the errors then take up to about 250 MiB in the workflow.
     return PydanticSpec(
         data_type=data_type,
         name=name,

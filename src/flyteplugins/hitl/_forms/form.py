@@ -32,6 +32,7 @@ from .field_type import (
 from .files import FileField, FileType
 from .scalars import HIDDEN, SECRET_FORMAT, SecretType
 from .validation import (
+    LEVEL_BYTES,
     MAX_CHANGE_PARTS,
     MAX_PARTS,
     MAX_PATH_BYTES,
@@ -187,8 +188,8 @@ class Form:
         return self._type.name
 
     @property
-    def is_recursive(self) -> bool:
-        return bool(self._type.node.cyclic)
+    def level_bytes(self) -> int:
+        return max(int(part.get(LEVEL_BYTES, 0)) for part in subschemas(self._schema))
 
     @property
     def is_text(self) -> bool:
@@ -424,7 +425,7 @@ def _check_control_characters(entries: FormEntries) -> None:
 
 
 def _validate_paths(form: Form, value: JsonValue) -> JsonValue:
-    if long_path_bytes(_validate_depth(value), form.is_recursive) > MAX_PATH_BYTES:
+    if long_path_bytes(_validate_depth(value), form.level_bytes) > MAX_PATH_BYTES:
         raise InvalidValue("Too many values are under long names, or nested too deeply. Send a simpler answer.")
     return value
 

@@ -50,18 +50,18 @@ MAX_PATH_BYTES = 32 * 1024 * 1024
 _SHORT_PATH_BYTES = 100
 
 
-def long_path_bytes(value: object, is_recursive: bool, path_bytes: int = 0, depth: int = 0) -> int:
-    """Adds up the long paths of all parts of a JSON value. Pydantic copies the path into each of its errors.
+LEVEL_BYTES = "x-level-bytes"
+"""Keyword: what each level of nesting adds to a path. In a recursive type, each may add errors and a long step."""
 
-    Args:
-        is_recursive: Whether its type is. Then each level may add both errors and long steps to their paths.
-    """
-    total = max(path_bytes + (4 * depth**2 if is_recursive else 0) - _SHORT_PATH_BYTES, 0)
+
+def long_path_bytes(value: object, level_bytes: int, path_bytes: int = 0) -> int:
+    """Adds up the long paths of all parts of a JSON value. Pydantic copies the path into each of its errors."""
+    total, path_bytes = max(path_bytes - _SHORT_PATH_BYTES, 0), path_bytes + level_bytes
     if isinstance(value, dict):
         for name, part in value.items():
-            total += long_path_bytes(part, is_recursive, path_bytes + len(name.encode(errors="replace")), depth + 1)
+            total += long_path_bytes(part, level_bytes, path_bytes + len(name.encode(errors="replace")))
     elif isinstance(value, list):
-        total += sum(long_path_bytes(part, is_recursive, path_bytes, depth + 1) for part in value)
+        total += sum(long_path_bytes(part, level_bytes, path_bytes) for part in value)
     return total
 
 
