@@ -113,6 +113,16 @@ async def test_an_app_may_fail_for_a_moment_after_a_slow_start(
     assert await waiting is True
 
 
+async def test_outages_in_separate_waits_do_not_add_up(backend: AppService, monkeypatch: pytest.MonkeyPatch) -> None:
+    shorten(monkeypatch, failing_app=3.0, gap_between_waits=1.0)
+    backend.becomes = lambda ticks: FAILED
+    event = await ask()
+    for _ in range(2):
+        with pytest.raises(asyncio.TimeoutError):  # Not `AppUnavailable`.
+            await asyncio.wait_for(event.wait.aio(), 1.5)
+        await asyncio.sleep(1.8)
+
+
 async def error_of_waiting() -> str:
     event = await ask()
     with pytest.raises(AppUnavailable) as caught:

@@ -276,6 +276,18 @@ async def test_the_first_question_waits_for_flyte(proxy: FaultProxy, tmp_path: P
         assert event.form_url.startswith(f"{backend.address}/form/")
 
 
+async def test_creating_the_app_waits_for_flyte(proxy: FaultProxy, tmp_path: Path) -> None:
+    calls = iter(range(1000))
+
+    def fail_at_first(app: object) -> None:
+        if next(calls) < 1:
+            raise ConnectError(Code.UNIMPLEMENTED, "404 from the gateway")
+
+    with in_task(tmp_path) as backend:
+        backend.on_create = fail_at_first
+        assert (await hitl.new_event.aio("deploy", data_type=bool)).form_url.startswith(backend.address)
+
+
 async def test_later_questions_do_not_need_flyte(
     proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

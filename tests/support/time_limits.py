@@ -12,6 +12,7 @@ _CONSTANTS = {
     "pause_between_app_checks": "_events.waiter._UPKEEP_SECONDS",
     "outdated_app_state": "_flyte.serving._OLD_REPORT_SECONDS",
     "failing_app": "_flyte.serving._PROBLEM_SECONDS",
+    "gap_between_waits": "_flyte.serving._GAP_SECONDS",
     "run_check": "_flyte.runs._CALL_SECONDS",
     "abandoned_question": "_workflow.runtime._GRACE_SECONDS",
     "silent_client": "app.server.SILENT_SECONDS",

@@ -78,6 +78,9 @@ _OLD_REPORT_SECONDS = 45.0
 _PROBLEM_SECONDS = 120.0
 """How long an app may fail before we give up. A registry may be down, or an operator may be working on the app."""
 
+_GAP_SECONDS = 25.0
+"""Longer than the time between two checks while a task waits."""
+
 _CHECK_LOG = (
     "Look at its log in Flyte's UI. An image without this package can't start it: build one with `hitl.image()`, or "
     f"set {variable_of('image')}."
@@ -318,9 +321,8 @@ class ServedApp:
             AppUnavailable: The app hasn't recovered for a while.
         """
         now = time.monotonic()
-        if now - self._checked_at > _PROBLEM_SECONDS:  # Nothing waited for a while, and the app may have recovered.
+        if now - self._checked_at > _GAP_SECONDS:  # Nothing waited for a while, and the app may have recovered.
             self._problem = self._failing_since = None
-        self._checked_at = now
         try:
             app = await self._find_or_start()
             if app is not None and app.status in _ACTIVE and not self._is_checked:
@@ -329,6 +331,8 @@ class ServedApp:
         except HitlError as error:
             self._record_problem(error, now)
             return
+        finally:
+            self._checked_at = time.monotonic()
         self._problem = None
         if app is None or app.status in _ACTIVE:
             self._failing_since = None
@@ -359,7 +363,9 @@ class ServedApp:
             elif app.status in _ACTIVE:
                 self._started_at = -math.inf
         except ConnectError as error:
-            raise self._serve_error(error) from None  # The client's list of attempts would hide the reason.
+            # Flyte has just answered, so it really refuses, unless the call didn't reach it.
+            seconds = REFUSED_SECONDS if error.code is Code.UNIMPLEMENTED else 0.0
+            raise self._serve_error(error, seconds) from None  # The client's list of attempts would hide the reason.
         if app is not None:
             self._address = app.public_address or self._address
         return app
@@ -447,7 +453,7 @@ class ServedApp:
             )
         return AppUnavailable(f"The app {app.name} does not start. Flyte says: {app.state}. {fix}")
 
-    def _serve_error(self, error: ConnectError, seconds: float = 0.0) -> AppUnavailable:
+    def _serve_error(self, error: ConnectError, seconds: float) -> AppUnavailable:
         reason = " ".join(str(error).split())[:500].rstrip(".") or type(error).__name__
         return AppUnavailable(
             f"Flyte can't serve the app {app_name(self._store)}: {reason}. If tasks aren't allowed to do that, deploy "
