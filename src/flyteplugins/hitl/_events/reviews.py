@@ -240,7 +240,7 @@ def _validate_decisions(
             raise InvalidAnswer(*_errors_for_items(items, error.errors)) from None
         checked.update(dict.fromkeys(items, value))
         found: RowOrigins = {}
-        if isinstance(decision, FormEntries) and isinstance(value, (list, dict)):
+        if isinstance(decision, FormEntries) and isinstance(value, (list, dict)) and not budget.is_spent:
             with suppress(BodyTooLarge):  # Nobody fills in that many forms at once.
                 found = form.rows(decision, budget)
         rows.update(dict.fromkeys(items, found))

@@ -141,6 +141,10 @@ class PageBudget:
 
     _fields_left = 20_000.0
 
+    @property
+    def is_spent(self) -> bool:
+        return self._fields_left < 0
+
     def spend(self, shown: FormField) -> FormField:
         # Each row also repeats the author's texts, such as descriptions and defaults.
         texts = (shown.label, shown.description, shown.hint, shown.text[:100_000], *shown.attributes.values())
@@ -153,7 +157,7 @@ class PageBudget:
         self._fields_left -= sum(1 + len(each) / 100 for each in shown.errors)
         # Each of these takes up to 100 bytes of memory while it is escaped for a page.
         self._fields_left -= sum(map((shown.text + shown.exact).count, "\"'<>&")) / 50
-        if self._fields_left < 0:
+        if self.is_spent:
             raise BodyTooLarge("The answer is too large to show in a form. Send a shorter one.")
         return shown
 
