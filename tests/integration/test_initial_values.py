@@ -287,7 +287,7 @@ def correct_rejected_answer(event: hitl.Event[Any], old: str, new: str) -> Any:
         waiting = pool.submit(event.wait)
         try:
             while get_status(Link(event.form_url))["check"]["state"] != "rejected":
-                assert not waiting.done()
+                assert not waiting.done(), waiting.result()
             replace_text(FilledForm(event, "&submission=0"), old, new).send()
             return waiting.result(60)
         finally:
@@ -539,6 +539,18 @@ def test_an_edit_keeps_optional_secrets_and_hidden_fields() -> None:
     value = Connection(host="a", key=SecretStr("hunter2"), region="eu")
 
     assert send_edited(Connection, value, {"value.host": "b"}) == value.model_copy(update={"host": "b"})
+
+
+def test_validators_also_check_an_answer_with_the_secrets_that_were_kept() -> None:
+    def only_our_hosts(each: Connection) -> Connection:
+        if each.key and each.host == "evil":
+            raise ValueError("the key must not be sent there")
+        return each
+
+    event = ask(Annotated[Connection, AfterValidator(only_our_hosts)], Connection(host="a", key=SecretStr("hunter2")))
+    FilledForm(event).type({"value.host": "evil"}).send()
+
+    assert correct_rejected_answer(event, "evil", "b").key == SecretStr("hunter2")
 
 
 def test_an_optional_secret_can_be_removed() -> None:

@@ -152,6 +152,12 @@ def test_many_values_cannot_be_nested_deeply() -> None:
     assert "Too many values" in str(AnswerForm(Annotated[Steps, BeforeValidator(dict)]).errors(value))
 
 
+def test_each_type_of_a_union_counts_for_the_errors_of_a_validated_answer() -> None:
+    label: Any = Annotated[str, BeforeValidator(str)]
+    form = AnswerForm(list[label | int | bool | list[int] | dict[str, int]])
+    assert "Too many values" in str(form.errors(["x"] * 50_000))
+
+
 def test_long_json_counts_each_time_it_is_checked() -> None:
     form = AnswerForm(Any).form
     with validation.validation_budget() as budget:

@@ -198,12 +198,12 @@ def undecided_message(left: int, count: int) -> str:
     return f"{left:,} of {count:,} {are} undecided. Decide on the rest first."
 
 
-def can_be_saved(form: Form, decisions: Iterable[object], count: int) -> bool:
+def can_be_saved(decisions: Iterable[object], count: int) -> bool:
     """Whether decisions are within `DECISION_LIMITS`, in a review of `count` items."""
-    size, paths, parts, level_bytes = 0, 0, 1 + count, form.level_bytes
+    size, paths, parts = 0, 0, 1 + count
     for value in decisions:
         size, parts = size + len(canonical_json([value])), parts + count_parts(value) - 1
-        paths += long_path_bytes(value, level_bytes, level_bytes)
+        paths += long_path_bytes(value, 0)
         if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
             return False
     return True
@@ -211,7 +211,7 @@ def can_be_saved(form: Form, decisions: Iterable[object], count: int) -> bool:
 
 def _within_limits(request: Request, state: ReviewState, batch: Batch) -> Batch:
     """Rejects a batch that is too large. If only its rows are, it goes without them, like an answer in JSON."""
-    if not can_be_saved(decision_form(request), state.decided_after(batch).values(), review_of(request).count):
+    if not can_be_saved(state.decided_after(batch).values(), review_of(request).count):
         reason = f"All decisions together are too long. {DECISION_LIMITS} Shorten some of them."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
     sizes = accumulate(len(to_json(rows)) for rows in state.rows_after(batch).values())

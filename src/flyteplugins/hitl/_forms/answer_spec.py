@@ -30,6 +30,7 @@ from .python_types import (
 )
 from .validation import (
     LEVEL_BYTES,
+    MAX_PROBLEMS,
     InvalidValue,
     Node,
     ValidationProblem,
@@ -136,7 +137,10 @@ class PydanticSpec(AnswerSpec[T]):
             except Exception:
                 baseline = UNKNOWN
         edits = Edits.of(value, () if is_untouched else self.changes(value, rows), rows or {})
-        return cast(T, self._editor.merge(original, baseline, answer, edits))
+        merged = self._editor.merge(original, baseline, answer, edits)
+        if not is_untouched and given.json != given.untouched:
+            self._validate(self._editor.to_json(merged))  # So far, validators haven't seen the secrets that were kept.
+        return cast(T, merged)
 
     def after_deadline(self, value: JsonValue) -> T:
         if self.on_timeout is None or sorted_json(value) != sorted_json(self.on_timeout.json):
@@ -249,7 +253,8 @@ class ReviewSpec(PydanticSpec[list[Any]]):
             try:
                 decisions.append(None if each is None and self.allow_partial else spec.from_json(each, by_item[number]))
             except InvalidValue as error:
-                problems += (replace(problem, path=(number, *problem.path)) for problem in error.problems)
+                found = error.problems[: 1 if len(problems) > MAX_PROBLEMS else None]
+                problems += (replace(problem, path=(number, *problem.path)) for problem in found)
         if problems:
             raise InvalidValue(*problems)
         return decisions
@@ -274,8 +279,9 @@ def spec_for(data_type: Any, *, labels: object = None, max_characters: int) -> P
             part["maxLength"] = max_characters
     _add_labels(schema, labels, name)
     tidy_defaults(schema)
-    if generator.needs_workflow and Node.at_root(schema).cyclic:
-        schema[LEVEL_BYTES] = 200  # Measured: the errors then take up to about 250 MiB in the workflow.
+    if generator.needs_workflow and (generator.widest_union > 1 or Node.at_root(schema).cyclic):
+        # Measured: the errors then take up to about 250 MiB in the workflow.
+        schema[LEVEL_BYTES] = 200 * min(generator.widest_union, 8)
     return PydanticSpec(
         data_type=data_type,
         name=name,
@@ -291,12 +297,14 @@ def _reject_file(leaf: JsonValue) -> JsonValue:
 
 
 def _problems(error: ValidationError) -> tuple[ValidationProblem, ...]:
+    if error.error_count() > 10_000:  # Pydantic can only list all of them, which may take a gigabyte.
+        return (ValidationProblem(f"It has {error.error_count():,} errors. Send a part of it to see some of them."),)
     return tuple(
         ValidationProblem(
             f"{problem['msg'].removeprefix('Value error, ').removeprefix('Assertion failed, ').rstrip('.')}.",
             tuple(problem["loc"]),
         )
-        for problem in error.errors(include_url=False, include_input=False)
+        for problem in error.errors(include_url=False, include_input=False)[:MAX_PROBLEMS]
     )
 
 

@@ -7,6 +7,7 @@ from bisect import bisect_left
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
@@ -15,6 +16,7 @@ from pydantic import JsonValue
 from .._core.types import KIND, Change
 from ..errors import BodyTooLarge
 from .choices import VARIANT, ApprovalType, ToolCallType
+from .containers import items_of
 from .field_type import (
     Choice,
     FieldContext,
@@ -187,7 +189,7 @@ class Form:
     def kind(self) -> str:
         return self._type.name
 
-    @property
+    @cached_property
     def level_bytes(self) -> int:
         return max(int(part.get(LEVEL_BYTES, 0)) for part in subschemas(self._schema))
 
@@ -425,7 +427,13 @@ def _check_control_characters(entries: FormEntries) -> None:
 
 
 def _validate_paths(form: Form, value: JsonValue) -> JsonValue:
-    if long_path_bytes(_validate_depth(value), form.level_bytes) > MAX_PATH_BYTES:
+    _validate_depth(value)
+    parts = items_of(value) if form.kind == "review" else [value]  # The workflow validates decisions one by one.
+    sizes = [
+        long_path_bytes(value, 0),
+        *(long_path_bytes(each, form.level_bytes) for each in parts if form.level_bytes),
+    ]
+    if max(sizes) > MAX_PATH_BYTES:
         raise InvalidValue("Too many values are under long names, or nested too deeply. Send a simpler answer.")
     return value
 

@@ -135,6 +135,7 @@ class AnswerSchema(GenerateJsonSchema):
     Attributes:
         needs_workflow: Whether the type has checks that the schema doesn't express.
         to_json: Converts a default to JSON. Pydantic would use serializers, which may round or omit fields.
+        widest_union: The most types that pydantic tries for one value.
         may_sort: Whether a validator gets a list and could reorder it.
     """
 
@@ -144,6 +145,7 @@ class AnswerSchema(GenerateJsonSchema):
     def __init__(self) -> None:
         super().__init__()
         self.needs_workflow = self.may_sort = False
+        self.widest_union = 1
         self.to_json: Callable[[Any], JsonValue] = to_jsonable_python
         self.classes: dict[type, Fields] = {}
         self.custom_types: dict[type, CustomType[Any, Any]] = {}
@@ -194,6 +196,7 @@ class AnswerSchema(GenerateJsonSchema):
             for union in self._unions:
                 _check_union([self.resolve_ref_schema(each) for each in union.get("anyOf", ())])
                 self._check_recursion(union)
+                self.widest_union = max(self.widest_union, len(self._variants(union)))
                 # Pydantic also tries to read the other types as durations, and gives up if one is too long.
                 self.needs_workflow |= any(each.get("format") == "duration" for each in self._parts(union, set()))
             for part in self._parts(answer, set()):

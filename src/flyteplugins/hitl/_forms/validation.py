@@ -51,7 +51,7 @@ _SHORT_PATH_BYTES = 100
 
 
 LEVEL_BYTES = "x-level-bytes"
-"""Keyword: what each level of nesting adds to a path. In a recursive type, each may add errors and a long step."""
+"""Keyword: what each level of nesting adds to a path. In a union, each may add errors and a long step."""
 
 
 def long_path_bytes(value: object, level_bytes: int, path_bytes: int = 0) -> int:

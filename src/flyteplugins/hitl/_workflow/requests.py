@@ -591,7 +591,7 @@ def _suggestions(decision: AnswerSpec[Any], given: Sequence[Any], initial: objec
         )
     settings = Settings.from_environment()
     suggested = [_suggestion(decision, each, number, settings) for number, each in enumerate(suggestions)]
-    if not can_be_saved(decision.form(), (each.json for each in suggested if each is not None), len(given)):
+    if not can_be_saved((each.json for each in suggested if each is not None), len(given)):
         raise InvalidParameter(f"The suggestions are too long in total. {DECISION_LIMITS} Split the review.")
     return suggested
 
