@@ -210,6 +210,15 @@ def test_long_decisions_of_many_reviews_do_not_stay_in_memory(site: Site) -> Non
     assert reset_peak_memory(site) - before < 100 * MB
 
 
+def test_item_numbers_are_checked_before_they_are_hashed(site: Site) -> None:
+    """Putting these into a set would block the app for minutes."""
+    link = site.review(range(5))
+    decisions = [{"items": [number * (2**61 - 1) for number in range(150_000)], "value": True, "copied": True}]
+    body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+
+    assert site.client.post("/review/progress", json=body, timeout=60).status_code == 422
+
+
 def test_deeply_nested_decisions_are_not_inflated(site: Site) -> None:
     link = site.review(range(5), dict[str, Any])
     value = {"deep": json.loads("[" * 60 + "0," * 40_000 + "0" + "]" * 60)}

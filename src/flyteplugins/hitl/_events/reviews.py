@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -94,7 +94,7 @@ async def save_decisions(
     decisions: Sequence[Decision],
     *,
     withdrawn: Sequence[int] = (),
-    copied: Collection[int] = (),
+    copied: Iterable[int] = (),
     responder: str | None = None,
     idempotency_key: str | None = None,
 ) -> ReviewState:
@@ -105,12 +105,12 @@ async def save_decisions(
     await service.authorize(request, credentials)
     await service.check_open(request)
     # Validating 10,000 decisions takes a second.
-    decided, rows = await in_thread(_validate_decisions, request, decisions, withdrawn)
+    decided, rows = await in_thread(_validate_decisions, request, decisions, withdrawn, copied)
     # Validating it again would copy a decision for each of its items, before the size is checked.
     batch = Batch.model_construct(
         nonce=nonce_for(request.request_id, idempotency_key),
         decided=decided,
-        rows={number: each for number, each in rows.items() if number not in copied},
+        rows=rows,
         withdrawn=tuple(withdrawn),
         responder=responder,
         made_at=service.clock.now(),
@@ -220,7 +220,7 @@ def _within_limits(request: Request, state: ReviewState, batch: Batch) -> Batch:
 
 @validation_budget()
 def _validate_decisions(
-    request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int]
+    request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int], copied: Iterable[int]
 ) -> tuple[dict[int, JsonValue], dict[int, RowOrigins]]:
     """Returns the decisions by item, and where the rows of their lists come from."""
     count = review_of(request).count
@@ -244,6 +244,9 @@ def _validate_decisions(
             with suppress(BodyTooLarge):  # Nobody fills in that many forms at once.
                 found = form.rows(decision, budget)
         rows.update(dict.fromkeys(items, found))
+    rows.update(
+        (number, {}) for number in copied
+    )  # Only now, because unchecked numbers can be chosen to have the same hash.
     return checked, {number: found for number, found in rows.items() if found}
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from http import HTTPStatus
+from itertools import chain
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Query
@@ -472,7 +473,7 @@ async def save_progress(http_request: HttpRequest) -> SavedDecisions:
         body.credentials,
         [(each.items, each.sent_value) for each in body.decisions],
         withdrawn=body.withdrawn,
-        copied={number for each in body.decisions if each.copied for number in each.items},
+        copied=chain.from_iterable(each.items for each in body.decisions if each.copied),
         responder=responder_of(http_request),
         idempotency_key=body.key,
     )
