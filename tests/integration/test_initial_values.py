@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import enum
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -30,6 +31,7 @@ from pydantic import (
     BaseModel,
     ConfigDict,
     Field,
+    FutureDatetime,
     PrivateAttr,
     SecretStr,
     field_serializer,
@@ -551,6 +553,33 @@ def test_validators_also_check_an_answer_with_the_secrets_that_were_kept() -> No
     FilledForm(event).type({"value.host": "evil"}).send()
 
     assert correct_rejected_answer(event, "evil", "b").key == SecretStr("hunter2")
+
+
+@pytest.mark.parametrize("is_validated", [False, True])
+def test_keeping_a_secret_does_not_validate_the_defaults(is_validated: bool) -> None:
+    class Login(BaseModel):
+        key: SecretStr
+        host: str
+        limit: float = float("inf")
+
+    data_type = Annotated[Login, AfterValidator(copy.copy)] if is_validated else Login
+    event = ask(data_type, {"key": SecretStr("hunter2"), "host": "a"}, timeout_seconds=30)
+    answer_with_json(event, {"key": "", "host": "b"})
+
+    assert event.wait() == Login(key=SecretStr("hunter2"), host="b")
+
+
+def test_an_accepted_time_in_the_future_may_pass(app: LocalApp) -> None:
+    class Deployment(BaseModel):
+        at: FutureDatetime
+
+    question = app.ask(Deployment)
+    app.answer(question, {"at": "2100-01-01T00:00:00Z"})
+    question.wait()
+    stored = Path(app.store, question.response_path)
+    stored.write_text(stored.read_text().replace("2100-", "2000-"))
+
+    assert app.ask(Deployment).wait().at.year == 2000
 
 
 def test_an_optional_secret_can_be_removed() -> None:

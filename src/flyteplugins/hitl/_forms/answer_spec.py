@@ -24,6 +24,7 @@ from .python_types import (
     AnswerSchema,
     schema_of,
     tidy_defaults,
+    timeless_validator,
     to_pydantic_type,
     type_name,
     without_gaps,
@@ -107,6 +108,10 @@ class AnswerSpec(ABC, Generic[T]):
     def with_fallback(self, value: object) -> Self:
         """Adds the value of `on_timeout=`, or raises `InvalidParameter`."""
 
+    def for_accepted_answers(self) -> Self:
+        """Returns a specification without checks such as `FutureDate`, which an answer only passes for a while."""
+        return self
+
     def changes(self, after: JsonValue, rows: Rows | None = None) -> tuple[Any, ...]:
         return () if self.initial is None else self.form().changes(self.initial.json, after, rows)
 
@@ -138,14 +143,18 @@ class PydanticSpec(AnswerSpec[T]):
                 baseline = UNKNOWN
         edits = Edits.of(value, () if is_untouched else self.changes(value, rows), rows or {})
         merged = self._editor.merge(original, baseline, answer, edits)
-        if not is_untouched and given.json != given.untouched:
-            self._validate(self._editor.to_json(merged))  # So far, validators haven't seen the secrets that were kept.
+        if self.needs_workflow and not is_untouched and given.json != given.untouched:
+            self._validate(self._editor.with_kept_secrets(value, merged))  # So far, validators haven't seen them.
         return cast(T, merged)
 
     def after_deadline(self, value: JsonValue) -> T:
         if self.on_timeout is None or sorted_json(value) != sorted_json(self.on_timeout.json):
             return self.from_json(value)
         return cast(T, self._editor.copy(self.on_timeout.value))
+
+    def for_accepted_answers(self) -> Self:
+        timeless = timeless_validator(self._adapter)
+        return self if timeless is None else replace(self, _adapter=cast(Any, timeless))
 
     def suggestion(self) -> Any:
         return None if self.initial is None else self._editor.copy(self.initial.value)
@@ -258,6 +267,9 @@ class ReviewSpec(PydanticSpec[list[Any]]):
         if problems:
             raise InvalidValue(*problems)
         return decisions
+
+    def for_accepted_answers(self) -> Self:
+        return replace(self, decision=self.decision.for_accepted_answers())
 
     def suggestion(self) -> list[Any]:
         return [None if each is None else self._editor.copy(each.value) for each in self.suggestions]

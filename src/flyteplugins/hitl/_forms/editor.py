@@ -139,6 +139,21 @@ class ValueEditor:
             return type(value) in self._classes and _equal(again, value)
         return False
 
+    def with_kept_secrets(self, sent: Any, merged: Any) -> Any:
+        """Returns the JSON that was sent, with the secrets of the merged value in its empty fields."""
+
+        def restore(part: Any, secrets: Any) -> Any:
+            if isinstance(part, dict) and isinstance(secrets, dict):
+                return {name: restore(each, secrets.get(name)) for name, each in part.items()}
+            if isinstance(part, list) and isinstance(secrets, list) and len(part) == len(secrets):
+                return list(map(restore, part, secrets))
+            return secrets if part == "" and isinstance(secrets, str) else part
+
+        def without_numbers(part: Any) -> Any:  # A default may be infinite.
+            return None if isinstance(part, float) else part
+
+        return restore(sent, self.to_json(merged, without_numbers))
+
     def copy(self, value: Any) -> Any:
         """Copies a value, with Python's numbers and lists in place of NumPy's.
 

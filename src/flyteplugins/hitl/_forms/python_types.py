@@ -18,12 +18,12 @@ from datetime import datetime, timedelta
 from enum import Enum
 from itertools import combinations, permutations
 from types import UnionType
-from typing import Annotated, Any, Literal, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, cast, get_args, get_origin
 
 from pydantic import JsonValue, NaiveDatetime, TypeAdapter
 from pydantic.errors import PydanticInvalidForJsonSchema, PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
-from pydantic_core import PydanticOmit, PydanticSerializationError, to_jsonable_python
+from pydantic_core import PydanticOmit, PydanticSerializationError, SchemaValidator, to_jsonable_python
 from typing_extensions import NotRequired, Required, TypedDict, get_type_hints, is_typeddict
 
 from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, MAX_BYTES, MEDIA_TYPES, CustomType, Upload, custom_types
@@ -642,6 +642,24 @@ def schema_of(annotation: Any, named: str, generator: AnswerSchema) -> tuple[Typ
             "(`Literal`, `Enum`), a date, a dataclass, a pydantic model, a `TypedDict`, or a list, set or dict of "
             "these; or register your own type with `hitl.register`."
         ) from None
+
+
+def timeless_validator(adapter: TypeAdapter[Any]) -> SchemaValidator | None:
+    """Returns a validator that doesn't compare dates with the current time, or `None` if the type doesn't."""
+    if not any("now_op" in each for each in _core_parts(adapter.core_schema, {})):
+        return None
+
+    def without_now(part: Any) -> Any:
+        if isinstance(part, dict):
+            is_schema = isinstance(part.get("type"), str)
+            kept = {name: each for name, each in part.items() if not (is_schema and name == "now_op")}
+            return {name: each if is_schema and name == "default" else without_now(each) for name, each in kept.items()}
+        return type(part)(map(without_now, part)) if type(part) in (list, tuple) else part
+
+    schema = without_now(adapter.core_schema)
+    with suppress(TypeError):  # Older versions of pydantic always use the existing validator of a model.
+        return cast(Any, SchemaValidator)(schema, _use_prebuilt=False)  # type: ignore[no-any-return]
+    return SchemaValidator(schema)
 
 
 def type_name(annotation: Any) -> str:

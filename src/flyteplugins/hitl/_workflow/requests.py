@@ -166,21 +166,23 @@ class WaitableRequest(Generic[T]):
 
     async def _stored_value(self, response: Response) -> T:
         try:
-            return await self._value(response)
+            return await self._value(response, is_accepted=True)
         except InvalidValue as error:
             raise DamagedRecord(
                 f"The stored answer to “{self.request.question.name}” ({self.request.request_id}) is "
-                f"invalid: {error} Another program must have written it. Ask again to continue."
+                f"invalid: {error} A validator of its type no longer accepts it, or another program wrote it. Move "
+                "checks that depend on the time or on other systems to `validate=`, or ask again."
             ) from None
 
-    async def _value(self, response: Response) -> T:
+    async def _value(self, response: Response, *, is_accepted: bool = False) -> T:
+        answer = self.answer.for_accepted_answers() if is_accepted and self.answer.needs_workflow else self.answer
         value = await self._retry(lambda: self.runtime.service.value(self.request, response), "read the answer to")
         if response.status == "timed_out" and not response.is_partial(self.request):
             return self.answer.after_deadline(value)
         if not self.answer.needs_workflow and self.answer.initial is None and self.request.question.review is None:
             return await in_thread(self.answer.from_json, value)
         # The user's own validators may block or call Flyte, so they can't run on this loop. It may be Flyte's.
-        return await in_daemon_thread(self.answer.from_json, value, response.rows)
+        return await in_daemon_thread(answer.from_json, value, response.rows)
 
     async def _outcome(self, response: Response) -> Outcome[T]:
         return Outcome(
