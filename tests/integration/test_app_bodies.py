@@ -51,7 +51,8 @@ def test_large_body_is_rejected_before_it_is_complete(
             site, [*head, "Transfer-Encoding: chunked"], b"%x\r\n%s\r\n" % (size, b"x" * size)
         )
     else:
-        status, headers, content = exchange(site, [*head, f"Content-Length: {10**18}"])
+        # Leading zeros are allowed.
+        status, headers, content = exchange(site, [*head, f"Content-Length: {10**18:040}"])
     assert status == 413
     assert headers["content-type"] == answered_as
     assert "FLYTE_HITL_MAX_BODY_BYTES" in content.decode()

@@ -275,7 +275,7 @@ def too_large(limit: int) -> BodyTooLarge:
 def declared_length(http_request: HttpRequest) -> int:
     """The `Content-Length`, or 0 if it's missing or invalid."""
     declared = http_request.headers.get("content-length", "")
-    return int(declared[:20]) if declared.isascii() and declared.isdigit() else 0
+    return int(declared.lstrip("0")[:20] or 0) if declared.isascii() and declared.isdigit() else 0
 
 
 async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitable[BodyT]]) -> BodyT:
