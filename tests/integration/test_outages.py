@@ -193,8 +193,9 @@ MAINTENANCE_PAGE = Fault.status(200, b"<html>Back soon</html>")
 @pytest.mark.parametrize(
     ("method", "folder"), [("GET", "/checks/create-only"), ("HEAD", "/checks/clock"), ("GET", "/responses/")]
 )
-async def test_a_maintenance_page_counts_as_an_outage(proxy: FaultProxy, method: str, folder: str) -> None:
-    proxy.fail(matching(method, folder), MAINTENANCE_PAGE)
+@pytest.mark.parametrize("page", [MAINTENANCE_PAGE, Fault.status(200, b'{"status": "down"}')], ids=["HTML", "JSON"])
+async def test_a_maintenance_page_counts_as_an_outage(proxy: FaultProxy, method: str, folder: str, page: Fault) -> None:
+    proxy.fail(matching(method, folder), page)
     event = await hitl.new_event.aio("deploy", bool)
 
     assert await event.status.aio() == "pending"

@@ -73,7 +73,7 @@ class Wait:
         self.origin_id = origin_part(request.request_id)
         self.interval = interval
         self.path = path or request.response_path
-        self.deadline = None if path else request.deadline
+        self.deadline = request.deadline
         self.quiet_until = -math.inf  # On the poller's clock, because the store's may still be corrected.
         self.response: Response | None = None
         self.error: HitlError | None = None

@@ -165,13 +165,26 @@ class Store:
         # One at a time, to limit memory. Shortening may be slow, so it has its own queue.
         queue = "whole" if shorten is None else "shortened"
         async with self._parsing.acquire(queue) if is_large else contextlib.nullcontext():
-            record = await in_thread(parse) if is_large or shorten else parse()
+            try:
+                record = await in_thread(parse) if is_large or shorten else parse()
+            except DamagedRecord:
+                await self._check_damage(path, content)
+                raise
         if not record.belongs_at(path):
             raise DamagedRecord(
                 f"{shown} contains the record of another request. It was copied, or another program wrote it. Move it "
                 "elsewhere to continue without it."
             )
         return record
+
+    async def _check_damage(self, path: str, content: bytes) -> None:
+        """Raises `StoreUnavailable` if invalid content isn't the object, but a gateway's reply to everything."""
+        if self.backend.folder is not None or not self._is_checked:
+            return
+        check, again = await self.backend.get(_CHECK_PATH), await self.backend.get(path)
+        if again != content or (check is not None and b'"create_only"' not in check):
+            shown = self.backend.display_path(path)
+            raise StoreUnavailable(f"The store sent something else instead of {shown}. Check that its server is up.")
 
     async def read_expected(self, path: str, kind: type[RecordT]) -> RecordT | None:
         """Reads a record that should exist.
@@ -227,10 +240,13 @@ class Store:
         try:
             earlier = await self.read(_CHECK_PATH, StoreCheck)
         except DamagedRecord:
-            raise DamagedRecord(
+            detail = (
                 f"{self.backend.display_path(_CHECK_PATH)} isn't valid. If there is no such object, {_NOT_A_STORE}. "
                 "If there is one, delete it, and this package will write it again."
-            ) from None
+            )
+            if self.backend.folder is None:  # It may be a gateway's reply during an outage.
+                raise StoreUnavailable(detail, REFUSED_SECONDS) from None
+            raise DamagedRecord(detail) from None
         if earlier is None:
             await self.probe()
             await self._record_check()
