@@ -555,6 +555,16 @@ def test_validators_also_check_an_answer_with_the_secrets_that_were_kept() -> No
     assert correct_rejected_answer(event, "evil", "b").key == SecretStr("hunter2")
 
 
+def test_leaving_out_a_secret_does_not_hide_it_from_validators() -> None:
+    class Login(BaseModel):
+        host: str
+        key: SecretStr = SecretStr("")
+
+    initial = Login(host="a", key=SecretStr("hunter2"))
+    with hitl.testing.answers({"value": hitl.testing.in_turn(hitl.testing.rejected({"host": "evil"}), initial)}):
+        assert hitl.new_event("value", Annotated[Login, AfterValidator(copy.copy)], initial=initial).wait() == initial
+
+
 @pytest.mark.parametrize("is_validated", [False, True])
 def test_keeping_a_secret_does_not_validate_the_defaults(is_validated: bool) -> None:
     class Login(BaseModel):
@@ -580,6 +590,10 @@ def test_an_accepted_time_in_the_future_may_pass(app: LocalApp) -> None:
     stored.write_text(stored.read_text().replace("2100-", "2000-"))
 
     assert app.ask(Deployment).wait().at.year == 2000
+
+
+def test_a_restart_can_ask_although_its_initial_time_has_passed() -> None:
+    assert ask(FutureDatetime, AWARE).cancel().status == "cancelled"
 
 
 def test_an_optional_secret_can_be_removed() -> None:

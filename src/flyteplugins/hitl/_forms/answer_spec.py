@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 from typing import Any, Generic, TypeVar, cast
@@ -122,6 +122,7 @@ class PydanticSpec(AnswerSpec[T]):
 
     _adapter: TypeAdapter[Any] = field(repr=False)
     _editor: ValueEditor = field(repr=False)
+    _ignores_time: bool = False
 
     def from_json(self, value: JsonValue, rows: Rows | None = None) -> T:
         if self.initial is None:
@@ -144,7 +145,9 @@ class PydanticSpec(AnswerSpec[T]):
         edits = Edits.of(value, () if is_untouched else self.changes(value, rows), rows or {})
         merged = self._editor.merge(original, baseline, answer, edits)
         if self.needs_workflow and not is_untouched and given.json != given.untouched:
-            self._validate(self._editor.with_kept_secrets(value, merged))  # So far, validators haven't seen them.
+            checked = self._validate(self._editor.with_kept_secrets(value, merged))  # Validators haven't seen them yet.
+            if self._editor.secrets_in(checked) != self._editor.secrets_in(merged):
+                raise InvalidValue("The original secret can't be kept with these changes. Enter it again.")
         return cast(T, merged)
 
     def after_deadline(self, value: JsonValue) -> T:
@@ -153,8 +156,7 @@ class PydanticSpec(AnswerSpec[T]):
         return cast(T, self._editor.copy(self.on_timeout.value))
 
     def for_accepted_answers(self) -> Self:
-        timeless = timeless_validator(self._adapter)
-        return self if timeless is None else replace(self, _adapter=cast(Any, timeless))
+        return replace(self, _ignores_time=True)
 
     def suggestion(self) -> Any:
         return None if self.initial is None else self._editor.copy(self.initial.value)
@@ -188,7 +190,7 @@ class PydanticSpec(AnswerSpec[T]):
 
     def _validate(self, value: JsonValue) -> Any:
         try:
-            made = self._adapter.validate_json(json.dumps(value))
+            made = self._run(lambda validator: validator.validate_json(json.dumps(value)), self._ignores_time)
         except ValidationError as error:
             raise InvalidValue(*_problems(error)) from None
         except (OverflowError, RecursionError):
@@ -204,9 +206,17 @@ class PydanticSpec(AnswerSpec[T]):
         # Pydantic's time zone equals `timezone.utc`, but isn't the same object.
         return made.astimezone(timezone.utc) if isinstance(made, datetime) and made.tzinfo else made
 
-    def _check_type(self, value: Any) -> None:
+    def _run(self, validate: Callable[[Any], Any], ignores_time: bool) -> Any:
         try:
-            self._adapter.validate_python(value, strict=True)
+            return validate(self._adapter)
+        except ValidationError:
+            if not ignores_time or (timeless := timeless_validator(self._adapter)) is None:
+                raise
+            return validate(timeless)
+
+    def _check_type(self, value: Any) -> None:
+        try:  # After a restart, the author's date may have passed.
+            self._run(lambda validator: validator.validate_python(value, strict=True), ignores_time=True)
         except ValidationError as error:
             try:  # Pandas uses NaN for missing text, too.
                 self._adapter.validate_python(without_gaps(value), strict=True)

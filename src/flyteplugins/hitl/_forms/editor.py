@@ -154,6 +154,18 @@ class ValueEditor:
 
         return restore(sent, self.to_json(merged, without_numbers))
 
+    def secrets_in(self, value: Any) -> list[Any]:
+        """Returns all secrets of a value in order, including empty ones."""
+        found: list[Any] = []
+
+        def collect(part: Any) -> Any:
+            if _is_secret(part):
+                found.append(part.get_secret_value())
+            return None if isinstance(part, float) else part
+
+        self.to_json(value, collect)
+        return found
+
     def copy(self, value: Any) -> Any:
         """Copies a value, with Python's numbers and lists in place of NumPy's.
 

@@ -141,7 +141,7 @@ class WaitableRequest(Generic[T]):
     async def _all_errors(self, response: Response) -> Sequence[FieldError]:
         """Finds all invalid decisions, even if the user's function stops at the first. Converts them only once."""
         try:
-            decisions: Any = await self._value(response)
+            decisions: Any = await self._value(response, is_accepted=True)  # A restart must get the same ones.
         except InvalidValue as error:
             return invalid_answer(error.problems).errors
         decided = {str(number) for number, each in enumerate(decisions) if each is not None}
@@ -175,7 +175,7 @@ class WaitableRequest(Generic[T]):
             ) from None
 
     async def _value(self, response: Response, *, is_accepted: bool = False) -> T:
-        answer = self.answer.for_accepted_answers() if is_accepted and self.answer.needs_workflow else self.answer
+        answer = self.answer.for_accepted_answers() if is_accepted else self.answer
         value = await self._retry(lambda: self.runtime.service.value(self.request, response), "read the answer to")
         if response.status == "timed_out" and not response.is_partial(self.request):
             return self.answer.after_deadline(value)
