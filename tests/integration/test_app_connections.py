@@ -115,6 +115,11 @@ def test_oversized_head_is_rejected(app: LocalApp, sent: bytes) -> None:
     assert httpx.get(f"{app.endpoint}/health").status_code == 200
 
 
+def test_oversized_head_is_rejected_even_if_it_arrives_at_once(app: LocalApp) -> None:
+    sent = b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: %s\r\n\r\n" % (b"x" * 70_000)
+    assert b"200 OK" not in reply_to(app, sent)
+
+
 @pytest.mark.parametrize(("size", "reply"), [(1, b"too many chunks"), (256, b"isn't valid JSON")])
 def test_many_chunks_must_not_be_tiny(app: LocalApp, size: int, reply: bytes) -> None:
     head = b"POST /submit/json HTTP/1.1\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"

@@ -31,3 +31,12 @@ def test_warning_if_another_user_created_the_folder_first(tmp_path: Path, caplog
     with local_app(str(tmp_path / "taken" / "store")) as app:
         app.ask()
     assert "taken belongs to another user" in caplog.text
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="creates a folder for another user")
+def test_warning_if_root_uses_the_private_store_of_another_user(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    shutil.chown(tmp_path, "nobody")
+    with local_app(str(tmp_path)):
+        assert "can't read what root writes" in caplog.text

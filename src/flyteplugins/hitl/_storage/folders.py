@@ -70,6 +70,12 @@ class LocalFolder:
         # The folder is shared with users who can write to it. Nobody else can read the files.
         mode = self.root.stat().st_mode
         self._mode = 0o777 if mode & stat.S_IWOTH else 0o770 if mode & stat.S_IWGRP else 0o700
+        if os.name == "posix" and os.geteuid() == 0 != self.root.stat().st_uid and self._mode == 0o700:
+            logger.warning(
+                "%s belongs to another user, who can't read what root writes there. If the workflow runs as that user, "
+                "it won't get the answers. Run this command as that user, too.",
+                self.root,
+            )
         return LocalStore(self.root)
 
     def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:

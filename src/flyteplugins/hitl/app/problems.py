@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import errno
 import logging
 import re
 import traceback
@@ -31,6 +30,7 @@ from .._core.types import Channel, Status
 from .._events.reviews import form_to_fill
 from .._forms.files import UPLOAD_ID
 from .._forms.validation import InvalidValue
+from .._storage.objects import is_disk_full
 from .._storage.records import Request
 from ..errors import (
     AccessDenied,
@@ -170,7 +170,7 @@ def _log(scope: Scope, error: Exception) -> None:
 
 
 def _as_hitl_error(error: Exception) -> tuple[HitlError, Mapping[str, str]]:
-    if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+    if isinstance(error, OSError) and is_disk_full(error):
         error = StoreUnavailable("The app's disk for temporary files is full.")
     if isinstance(error, RequestValidationError):
         fields = (FieldError(field=str(each["loc"][-1]), reason=f"{each['msg']}.") for each in error.errors())

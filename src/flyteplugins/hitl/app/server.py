@@ -69,6 +69,7 @@ class Connection(HttpToolsProtocol):
 
     active_at = 0.0
     _head_bytes = 0
+    _parsed_bytes = 0  # One read may bring a whole head of up to 256 KiB, and reset `_head_bytes`.
     _head_parts = 0.0
     _chunks_left = 0.0
 
@@ -95,21 +96,22 @@ class Connection(HttpToolsProtocol):
         if not self._has_replied():
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
-        self._head_parts, self._chunks_left = 0, _FREE_CHUNKS
+        self._parsed_bytes, self._head_parts, self._chunks_left = 0, 0, _FREE_CHUNKS
         super().on_message_begin()
 
     def on_url(self, url: bytes) -> None:
-        self._count_parts(url.count(b"&") + url.count(b"/") + url.count(b"%") / _ESCAPES_PER_PART)
+        self._count(len(url), url.count(b"&") + url.count(b"/") + url.count(b"%") / _ESCAPES_PER_PART)
         super().on_url(url)
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        self._count_parts(1 + value.count(b";") + value.count(b"\\") / _ESCAPES_PER_PART)
+        self._count(len(name) + len(value), 1 + value.count(b";") + value.count(b"\\") / _ESCAPES_PER_PART)
         super().on_header(name, value)
 
-    def _count_parts(self, count: float) -> None:
-        self._head_parts += count
-        if self._head_parts > _MAX_HEAD_PARTS:
-            raise ValueError("too many headers, cookies or query parameters")
+    def _count(self, size: int, parts: float) -> None:
+        self._parsed_bytes += size
+        self._head_parts += parts
+        if self._head_parts > _MAX_HEAD_PARTS or self._parsed_bytes > _MAX_HEAD_BYTES:
+            raise ValueError("too many or too long headers, cookies or query parameters")
 
     def on_headers_complete(self) -> None:
         self._head_bytes = 0

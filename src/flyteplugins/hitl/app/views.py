@@ -274,7 +274,7 @@ def _format_value(form: Form, value: JsonValue) -> FormattedValue:
     if next(budget, None) is not None:
         return words
     note = FormattedValue(text=f"… Only the first {_MAX_VALUES:,} values are shown.")
-    return FormattedValue(parts=(*words.parts, note), is_list=words.is_list)
+    return FormattedValue(parts=(*(words.parts or (words,)), note), is_list=words.is_list)
 
 
 def problem_views(answer_field: FormField, errors: Sequence[FieldError]) -> list[dict[str, str | None]]:

@@ -85,7 +85,7 @@ async def answer(
         )
     if text == "-":
         text = sys.stdin.read().removesuffix("\n")
-    request = await find_request(session, request_id)
+    request = await find_request(session, request_id, to_close=True)
     submission = Submission(
         value=None,
         channel=Channel.CLI,
@@ -111,7 +111,7 @@ async def answer(
 @click.option("--reason", metavar="TEXT", default="", help="Reason to show to people who open the form.")
 async def cancel(session: Session, request_id: str, reason: str) -> None:
     """Cancel a question."""
-    request = await find_request(session, request_id)
+    request = await find_request(session, request_id, to_close=True)
     outcome = await session.service.settle(request)
     if outcome is not None:
         _fail_closed(session, request, cannot_cancel_error(request, outcome))

@@ -207,15 +207,19 @@ _COMPLETION_SECONDS = 3.0
 _MAX_COMPLETIONS = 100
 
 
-async def find_request(session: Session, text: str) -> Request:
+async def find_request(session: Session, text: str, *, to_close: bool = False) -> Request:
     """Finds a question by its ID, the first or last letters of its ID, its link, or its name while it is open.
 
     Open questions win over closed ones, because all IDs of a run start with the same letters.
+
+    Args:
+        to_close: Requires the store's clock. A wrong one could hide the question that is meant, but not its namesake.
     """
     link = _FORM_LINK.search(text)
     part = link[1] if link else text.strip().lower()
     if len(part) == _ID_LENGTH and _ID_PART.fullmatch(part):
         return await session.service.request(part)
+    await session.service.now(is_required=to_close)
     listed = (await open_requests(session.service)).requests
     found = [each for each in listed if text in (each.question.name, clean_line(each.question.name))]
     if not found and _ID_PART.fullmatch(part):
