@@ -219,6 +219,14 @@ def test_item_numbers_are_checked_before_they_are_hashed(site: Site) -> None:
     assert site.client.post("/review/progress", json=body, timeout=60).status_code == 422
 
 
+def test_a_decision_has_no_more_entries_than_a_form(site: Site) -> None:
+    link = site.review(range(5), list[Literal[1]])
+    decisions = [{"items": [0], "entries": [["value", str(row)] for row in range(10_001)]}]
+    body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+
+    assert "at most 10000" in site.client.post("/review/progress", json=body).text
+
+
 def test_deeply_nested_decisions_are_not_inflated(site: Site) -> None:
     link = site.review(range(5), dict[str, Any])
     value = {"deep": json.loads("[" * 60 + "0," * 40_000 + "0" + "]" * 60)}

@@ -215,6 +215,15 @@ async def test_a_maintenance_page_does_not_hide_earlier_questions(
     assert await old.status.aio() == "replaced"
 
 
+async def test_asking_works_if_the_store_limits_writes_to_the_object_for_its_clock(
+    proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "1")
+    proxy.fail(lambda method, path, _: method == "PUT" and path.endswith("/checks/clock"), Fault.status(429), 1000)
+
+    assert (await hitl.new_event.aio("deploy", bool)).deadline is not None
+
+
 async def test_an_outage_does_not_change_a_plot(proxy: FaultProxy, tmp_path: Path) -> None:
     async def ask() -> str:
         figure = Figure(layout="constrained")  # Its layout changes a little each time it is drawn.

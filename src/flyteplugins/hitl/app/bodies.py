@@ -152,6 +152,9 @@ class ReviewForm(FormBody):
     )
 
 
+_Entry = Annotated[list[str], Field(min_length=2, max_length=2)]
+
+
 class DecisionBody(BaseModel):
     """The same decision for some items."""
 
@@ -159,8 +162,8 @@ class DecisionBody(BaseModel):
 
     items: Annotated[list[int], Field(fail_fast=True)] = Field(description="The numbers of the items, from 0.")
     value: Any = Field(default=None, description="The decision, as JSON of the expected type or as text.")
-    entries: Annotated[list[Annotated[list[str], Field(min_length=2, max_length=2)]], Field(fail_fast=True)] | None = (
-        Field(default=None, description="The decision as a form sends it. Accepted instead of `value`.")
+    entries: Annotated[list[_Entry], Field(fail_fast=True, max_length=MAX_FORM_FIELDS)] | None = Field(
+        default=None, description="The decision as a form sends it. Accepted instead of `value`."
     )
     copied: bool = Field(default=False, description="Whether `entries` come from the form of another item.")
 
