@@ -7,7 +7,7 @@ import itertools
 import json
 import re
 import subprocess
-from collections import namedtuple
+from collections import OrderedDict, namedtuple
 from datetime import date, timedelta
 from decimal import Decimal
 from enum import Enum, IntEnum
@@ -156,6 +156,12 @@ def test_each_type_of_a_union_counts_for_the_errors_of_a_validated_answer() -> N
     label: Any = Annotated[str, BeforeValidator(str)]
     form = AnswerForm(list[label | int | bool | list[int] | dict[str, int]])
     assert "Too many values" in str(form.errors(["x"] * 50_000))
+
+
+@pytest.mark.parametrize("mapping", [dict, OrderedDict])
+def test_a_pattern_for_keys_does_not_hide_files(mapping: Any) -> None:
+    form = AnswerForm(mapping[Annotated[str, Field(pattern="^[a-z]+$")], File])
+    assert form.errors({"a": {"path": "/etc/passwd"}}).keys() == {"a"}
 
 
 def test_long_json_counts_each_time_it_is_checked() -> None:

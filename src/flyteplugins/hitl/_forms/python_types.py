@@ -377,6 +377,9 @@ class AnswerSchema(GenerateJsonSchema):
                 raise UnsupportedType("The keys of a `dict` must be single values. Ask for a list of pairs instead.")
         return answer
 
+    # Since pydantic 2.14, these have their own core schemas.
+    ordered_dict_schema = counter_schema = frozendict_schema = dict_schema
+
     def model_schema(self, schema: Any) -> Schema:
         reference = flyte_reference(schema["cls"])
         if reference in _REFERENCES:
