@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import socket
 from collections.abc import Iterator
 from typing import Any
 
@@ -32,6 +34,15 @@ def test_responder_comes_from_the_trusted_header(signed_in_site: Site, path: str
     assert outcome is not None
     assert outcome.responder == "ada@example.org"
     assert "ada@example.org" in parse_page(signed_in_site.client.get(link.form_url)).text
+
+
+def test_a_trailer_does_not_sign_anyone_in(signed_in_site: Site) -> None:
+    link, address = signed_in_site.ask(), httpx.URL(signed_in_site.url)
+    body = json.dumps({"request_id": link.request_id, "token": link.token, "value": True})
+    head = "POST /submit/json HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"
+    with socket.create_connection((address.host, address.port or 80), timeout=60) as connection:
+        connection.sendall(f"{head}{len(body):x}\r\n{body}\r\n0\r\n{IDENTITY_HEADER}: eve\r\n\r\n".encode())
+        assert connection.recv(1024).startswith(b"HTTP/1.1 403")
 
 
 @pytest.mark.parametrize("path", ["/submit", "/submit/json"])

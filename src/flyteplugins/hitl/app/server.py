@@ -105,7 +105,10 @@ class Connection(HttpToolsProtocol):
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self._count(len(name) + len(value), 1 + value.count(b";") + value.count(b"\\") / _ESCAPES_PER_PART)
-        super().on_header(name, value)
+        # Not trailers. A proxy may pass them on, although it removes a client's own identity header.
+        cycle: RequestResponseCycle | None = self.cycle
+        if cycle is None or cycle.scope is not self.scope:
+            super().on_header(name, value)
 
     def _count(self, size: int, parts: float) -> None:
         self._parsed_bytes += size
