@@ -115,6 +115,21 @@ def test_oversized_head_is_rejected(app: LocalApp, sent: bytes) -> None:
     assert httpx.get(f"{app.endpoint}/health").status_code == 200
 
 
+@pytest.mark.parametrize(
+    "start", [b"GET /health HTTP/1.1\r\nConnection: upgrade\r\nUpgrade: h2c", b"CONNECT / HTTP/1.1"]
+)
+def test_a_body_cannot_smuggle_another_request(app: LocalApp, start: bytes) -> None:
+    smuggled = b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+    with connected(app.port) as connection:
+        connection.sendall(b"%s\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % (start, len(smuggled)))
+        received = connection.recv(65536)
+        with suppress(ConnectionError):
+            connection.sendall(smuggled)
+            while some := connection.recv(65536):
+                received += some
+    assert received.count(b"HTTP/1.1") == 1
+
+
 def test_oversized_head_is_rejected_even_if_it_arrives_at_once(app: LocalApp) -> None:
     sent = b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: %s\r\n\r\n" % (b"x" * 70_000)
     assert b"200 OK" not in reply_to(app, sent)

@@ -119,6 +119,9 @@ class Connection(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         self._head_bytes = 0
         super().on_headers_complete()
+        if self.parser.should_upgrade():
+            # The parser would take the body for another request, which a proxy has never seen or checked.
+            self.cycle.keep_alive = False
 
     def on_chunk_header(self) -> None:
         self._chunks_left -= 1
