@@ -34,9 +34,13 @@ def test_warning_if_another_user_created_the_folder_first(tmp_path: Path, caplog
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="creates a folder for another user")
-def test_warning_if_root_uses_the_private_store_of_another_user(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
-    shutil.chown(tmp_path, "nobody")
-    with local_app(str(tmp_path)):
-        assert "can't read what root writes" in caplog.text
+def test_what_root_writes_belongs_to_the_owner_of_the_folder(tmp_path: Path) -> None:
+    store, elsewhere = tmp_path / "store", tmp_path / "elsewhere"
+    store.mkdir()
+    elsewhere.mkdir()
+    shutil.chown(store, "nobody")
+    (store / "doorbells").symlink_to(elsewhere)  # This must not give the user a file in a folder of root.
+    with local_app(str(store)) as app:
+        app.answer(app.ask(), True)
+    assert {path.owner() for path in (store / "responses").rglob("*")} == {"nobody"}
+    assert {path.owner() for path in elsewhere.iterdir()} == {"root"}

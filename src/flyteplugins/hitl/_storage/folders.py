@@ -70,12 +70,6 @@ class LocalFolder:
         # The folder is shared with users who can write to it. Nobody else can read the files.
         mode = self.root.stat().st_mode
         self._mode = 0o777 if mode & stat.S_IWOTH else 0o770 if mode & stat.S_IWGRP else 0o700
-        if os.name == "posix" and os.geteuid() == 0 != self.root.stat().st_uid and self._mode == 0o700:
-            logger.warning(
-                "%s belongs to another user, who can't read what root writes there. If the workflow runs as that user, "
-                "it won't get the answers. Run this command as that user, too.",
-                self.root,
-            )
         return LocalStore(self.root)
 
     def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:
@@ -222,9 +216,28 @@ def _temporary_name(file: Path) -> Path:
 
 def _open_new(file: Path, mode: int) -> int:
     # `mkdir(parents=True)` would create the parents with the default mode.
+    is_root = os.name == "posix" and os.geteuid() == 0
     for folder in reversed([parent for parent in file.parents if not parent.exists()]):
         folder.mkdir(mode=mode, exist_ok=True)
-    return os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0), mode & 0o666)
+        if is_root:
+            os.close(_open_for_owner(folder, os.O_RDONLY | os.O_DIRECTORY))
+    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
+    return (_open_for_owner if is_root else os.open)(file, flags, mode & 0o666)
+
+
+def _open_for_owner(path: Path, flags: int, mode: int = 0) -> int:
+    """Opens a path, and gives it to the owner of its folder. Otherwise, their workflow couldn't read root's answers."""
+    # With descriptors, because that user could replace any part of the path with a link in the meantime.
+    folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        owner = os.fstat(folder)
+        descriptor = os.open(path.name, flags | os.O_NOFOLLOW, mode, dir_fd=folder)
+    finally:
+        os.close(folder)
+    if owner.st_uid != 0:
+        with contextlib.suppress(OSError):  # Not all file systems have owners.
+            os.fchown(descriptor, owner.st_uid, owner.st_gid)
+    return descriptor
 
 
 def _link(file: Path, name: Path) -> None:
