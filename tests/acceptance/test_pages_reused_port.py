@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import socket
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
@@ -97,3 +99,40 @@ def test_another_program_on_the_same_port_gets_no_token(
     context.close()
     assert calls
     assert not [call for call in calls if any(key in call for key in (*keys, "for the app alone"))]
+
+
+def test_a_program_that_keeps_the_connection_until_a_restart_gets_no_token(app: LocalApp, browser: Browser) -> None:
+    calls: list[str] = []
+
+    class Relay(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def do_GET(self) -> None:
+            body, reply = self.rfile.read(int(self.headers.get("content-length") or 0)), b"{}"
+            calls.append(f"{self.path} {body.decode()}")
+            with suppress(httpx.ConnectError):
+                reply = httpx.request(self.command, app.endpoint + self.path, content=body).content
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(reply), reply))
+
+        do_POST = do_GET
+
+    def keep_one_connection(listener: socket.socket) -> None:
+        with listener:
+            client, address = listener.accept()
+        with client, suppress(ConnectionError):
+            Relay(client, address, None)  # type: ignore[arg-type]
+
+    with browser.new_context() as context:
+        page, question = context.new_page(), app.ask(str)
+        app.open(page, question)
+        page.locator("#value").fill("for the app alone")
+        app.stop()
+        listener = socket.create_server(("127.0.0.1", app.port))
+        threading.Thread(target=keep_one_connection, args=(listener,), daemon=True).start()
+        while not calls:
+            page.evaluate("connection.recheck()")
+        app.restart()
+        page.evaluate("connection.recheck()")
+        send(page)
+    assert not [call for call in calls if question.token in call]
+    assert question.wait() == "for the app alone"

@@ -32,3 +32,13 @@ def test_an_open_form_shows_that_its_deadline_has_passed(app: LocalApp, page: Pa
     app.open(page, request)
     expect(page.locator(".deadline-left")).to_have_text("deadline passed", timeout=10_000)
     assert datetime.now(timezone.utc) >= request.deadline
+
+
+@pytest.mark.parametrize(("address", "left"), [("form", ".deadline-left"), ("inbox", ".inbox-deadline time")])
+def test_the_time_left_does_not_depend_on_the_clock_of_the_browser(
+    app: LocalApp, page: Page, address: str, left: str
+) -> None:
+    request = app.ask(bool, timeout_seconds=170)
+    page.clock.set_system_time(datetime.now(timezone.utc) + timedelta(minutes=5))
+    page.goto(app.link(request).url if address == "form" else f"{app.endpoint}/?inbox={app.inbox_key(request)}")
+    expect(page.locator(left)).to_have_text("in 2 minutes")

@@ -6,11 +6,13 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import httpx
 import pytest
+from flyte.io import File
 
 from tests.support.sites import LocalApp, local_app
 from tests.support.time_limits import shorten
@@ -128,6 +130,31 @@ def test_a_body_cannot_smuggle_another_request(app: LocalApp, start: bytes) -> N
             while some := connection.recv(65536):
                 received += some
     assert received.count(b"HTTP/1.1") == 1
+
+
+def test_an_upload_that_offers_an_upgrade_is_not_stored_empty(app: LocalApp) -> None:
+    link = app.ask(File)
+    address = f"/upload/{link.request_id}?token={link.token}&name=a.txt"
+    head = f"POST {address} HTTP/1.1\r\nHost: x\r\nConnection: upgrade\r\nUpgrade: h2c\r\nContent-Length: 5\r\n\r\n"
+    assert b"can't have an Upgrade header" in reply_to(app, head.encode())
+
+
+def test_a_connection_is_not_reused_if_a_proxy_may_hold_back_a_body(app: LocalApp) -> None:
+    head = b"POST /nowhere HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 50\r\n\r\n"
+    with connected(app.port) as connection:
+        connection.sendall(head)
+        assert b"connection: close" in connection.recv(65536)
+
+
+def test_a_connection_can_be_reused_right_after_a_download(app: LocalApp) -> None:
+    link = app.ask(show=b"content")
+
+    def download(_: int) -> set[int]:
+        with httpx.Client(base_url=app.endpoint, params={"token": link.token}, timeout=60) as client:
+            return {client.get(f"/attachment/{link.request_id}/0").status_code for _ in range(40)}
+
+    with ThreadPoolExecutor(4) as threads:
+        assert list(threads.map(download, range(4))) == [{200}] * 4
 
 
 def test_oversized_head_is_rejected_even_if_it_arrives_at_once(app: LocalApp) -> None:

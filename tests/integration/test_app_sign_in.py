@@ -67,7 +67,7 @@ def test_answer_without_a_signed_in_person_is_rejected(
     assert signed_in_site.outcome(link) is None
 
 
-def post(site: Site, path: str, link: Question, headers: list[tuple[str, str]]) -> httpx.Response:
+def post(site: Site, path: str, link: Question, headers: list[tuple[str, Any]]) -> httpx.Response:
     body = {"request_id": link.request_id, "token": link.token, "value": "true"}
     if path.endswith("json"):
         return site.client.post(path, json=body, headers=headers)
@@ -106,3 +106,21 @@ def test_only_the_same_person_can_retry_a_pending_answer(signed_in_site: Site) -
     assert send(signed_in_site, link, "/submit/json").status_code == 202
     assert send(signed_in_site, link, "/submit/json").status_code == 202
     assert send(signed_in_site, link, "/submit/json", user="ben").status_code == 422
+
+
+def test_names_can_have_accents(signed_in_site: Site) -> None:
+    link = signed_in_site.ask()
+    post(signed_in_site, "/submit", link, [(IDENTITY_HEADER, "Nicolà".encode())])
+    assert link.response().responder == "Nicolà"
+
+
+@pytest.mark.parametrize("path", ["/submit", "/submit/json"])
+@pytest.mark.parametrize(
+    ("sender", "is_accepted"), [("same-origin", True), ("same-site", False), ("cross-site", False)]
+)
+def test_another_site_cannot_answer_in_the_name_of_its_visitor(
+    signed_in_site: Site, path: str, sender: str, is_accepted: bool
+) -> None:
+    link = signed_in_site.ask()
+    post(signed_in_site, path, link, [(IDENTITY_HEADER, "ada"), ("Sec-Fetch-Site", sender)])
+    assert (signed_in_site.outcome(link) is not None) == is_accepted

@@ -40,11 +40,13 @@ def create_app(
     *,
     settings: Settings | None = None,
     ended_runs: EndedRuns | None = None,
+    is_embedded: bool = False,
 ) -> FastAPI:
     """Creates the app for a store.
 
     Args:
         ended_runs: Closes the questions of ended Flyte runs when someone opens them. `None` leaves them open.
+        is_embedded: Whether the app runs inside a script.
     """
     app = _App(
         title="Human-in-the-loop events for Flyte",
@@ -64,6 +66,7 @@ def create_app(
         service=service,
         settings=settings or Settings.from_environment(),
         ended_runs=ended_runs,
+        is_embedded=is_embedded,
     )
     app.mount("/static", StaticFiles(), name="static")
     return app
@@ -153,18 +156,25 @@ class BufferingMiddleware:
         connection = HTTPConnection(scope)
         held: list[Message] = []
         long_body: IO[bytes] | None = None
+        length, streamed = -1, 0
 
         async def flush() -> None:
             while held:
                 await send(held.pop(0))
 
         async def buffer(message: Message) -> None:
-            nonlocal long_body
+            nonlocal long_body, length, streamed
             body = message.get("body", b"")
+            if message["type"] == "http.response.start":
+                length = int(dict(message["headers"]).get(b"content-length", -1))
             if message.get("more_body"):
                 await flush()
-                for start in range(0, len(body), _PIECE_BYTES):
-                    await send({**message, "body": body[start : start + _PIECE_BYTES]})
+                for piece in (body[start : start + _PIECE_BYTES] for start in range(0, len(body), _PIECE_BYTES)):
+                    streamed += len(piece)
+                    # The reply must end with its last byte, because the client may send its next request right away.
+                    await send({**message, "body": piece, "more_body": streamed != length})
+            elif 0 < streamed == length:
+                pass
             elif len(body) <= _PIECE_BYTES:
                 held.append(message)
             elif (long_body := await self._keep(connection, body)) is None:

@@ -30,7 +30,7 @@ from .._forms.form import Form
 from .._forms.validation import label_from_name
 from .._text import truncate
 from ..errors import BodyTooLarge
-from .state import proof_key_of_app
+from .state import proof_key_of_app, state_of
 
 _MAX_CHARACTERS = 16_000_000
 """For all values in a page, after escaping. This catches text that a template repeats, but `PageBudget` doesn't see."""
@@ -63,6 +63,8 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
         base=base_of(connection) if base is None else base,
         static_version=STATIC_VERSION,
         proof_key_of_app=lambda token: proof_key_of_app(token, connection),
+        port_of_script=lambda: connection.scope["server"][1] if state_of(connection).is_embedded else "",
+        current_time=lambda: state_of(connection).service.clock.now().isoformat(),
         **variables,
     )
 

@@ -118,9 +118,14 @@ class Connection(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._head_bytes = 0
+        is_upgrade, headers = self.parser.should_upgrade(), dict(self.headers)
+        if is_upgrade and (b"transfer-encoding" in headers or headers.get(b"content-length", b"").strip(b" \t0")):
+            # The parser skips the body, so an upload would be stored empty.
+            self.send_400_response("A request with a body can't have an Upgrade header. Use HTTP/1.1 without it.")
+            raise ValueError("an upgrade with a body")
         super().on_headers_complete()
-        if self.parser.should_upgrade():
-            # The parser would take the body for another request, which a proxy has never seen or checked.
+        if is_upgrade or self.expect_100_continue:
+            # A proxy may disagree on where the next request starts, and pass on one that it has never checked.
             self.cycle.keep_alive = False
 
     def on_chunk_header(self) -> None:
@@ -288,7 +293,7 @@ class EmbeddedServer(_Server):
 
     def __init__(self, service: Service, settings: Settings, is_stopped: threading.Event) -> None:
         # Nobody signs in here, so a header with a name would come from the client itself.
-        app = create_app(service, settings=replace(settings, identity_header=None))
+        app = create_app(service, settings=replace(settings, identity_header=None), is_embedded=True)
         super().__init__(app)
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
         self._is_stopped = is_stopped

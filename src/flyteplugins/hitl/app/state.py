@@ -151,6 +151,7 @@ class AppState:
     Attributes:
         instance: An ID that `/health` returns, to distinguish this process from another one on the same port.
         ended_runs: Closes the questions of ended runs. `None` in the process of a workflow.
+        is_embedded: Whether the app runs inside a script.
         unconfirmed: The questions with an accepted answer whose sender hasn't loaded the page that confirms it. A
             script on a laptop ends as soon as it has its answer, and the app with it, so the app waits for these first.
     """
@@ -159,6 +160,7 @@ class AppState:
     settings: Settings
     instance: str = field(default_factory=lambda: secrets.token_hex(8))
     ended_runs: EndedRuns | None = None
+    is_embedded: bool = False
     unconfirmed: set[str] = field(default_factory=set)
     limits: Limits = field(default_factory=Limits)
 
@@ -180,7 +182,13 @@ def responder_of(connection: HTTPConnection) -> str:
             "You aren't signed in, because this request didn't come through the app's sign-in proxy. Open the link at "
             "the app's public address. If that doesn't help, ask its operator to check FLYTE_HITL_IDENTITY_HEADER."
         )
-    return names[0].strip()[:_MAX_NAME_CHARACTERS]
+    if connection.scope["method"] == "POST" and connection.headers.get("sec-fetch-site") in ("same-site", "cross-site"):
+        # The browser adds the proxy's cookie, so anyone with the link could answer in the name of a visitor.
+        raise AccessDenied("Another website sent this request. Open the question's link, and answer there.")
+    name = names[0]
+    with suppress(UnicodeError):
+        name = name.encode("latin-1").decode()  # Proxies send UTF-8, but Starlette reads headers as Latin-1.
+    return name.strip()[:_MAX_NAME_CHARACTERS]
 
 
 def _number(value: object) -> int | None:

@@ -31,15 +31,19 @@ function inWords(milliseconds) {
   return relative.format(seconds, "second");
 }
 
+// The browser's clock may be wrong, so this counts from the time that the app put on the page.
+function timeUntil(time) {
+  return Date.parse(time.dateTime) - Date.now() - clockDifference;
+}
+
 function countDown() {
   const deadline = document.querySelector(".deadline");
   if (!deadline) return;
   const left = document.createElement("span");
   left.className = "deadline-left";
   deadline.append(left);
-  const end = new Date(deadline.querySelector("time").dateTime).getTime();
   const show = () => {
-    const milliseconds = end - Date.now();
+    const milliseconds = timeUntil(deadline.querySelector("time"));
     left.textContent = milliseconds > 0 ? inWords(milliseconds) : "deadline passed";
     deadline.classList.toggle("deadline-soon", milliseconds < SOON_MS);
   };
@@ -101,8 +105,11 @@ async function isProof(proof, key, challenge) {
 // the app has proved that it's still the same. If that fails for an app on this machine, checks stop until the reader
 // returns to the page. Apps elsewhere come back, so checks continue.
 class Connection extends EventTarget {
-  constructor({ state, proofKey }) {
+  constructor({ state, proofKey, scriptPort }) {
     super();
+    // Browsers use separate connections for requests without cookies. So a program that keeps the connection of a check
+    // open until the script restarts never gets a request with the token. Proxies may need their cookies, though.
+    this.credentials = IS_LOCAL && location.port === scriptPort ? "omit" : "same-origin";
     this.address = new URL(state, location.href);
     this.proofKey = proofKey;
     this.isLost = false;
@@ -116,7 +123,11 @@ class Connection extends EventTarget {
     let state;
     try {
       const challenge = toHex(crypto.getRandomValues(new Uint8Array(16)));
-      const reply = await fetch(`${this.address}&challenge=${challenge}`, { cache: "no-store", signal: AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS) });
+      const reply = await fetch(`${this.address}&challenge=${challenge}`, {
+        cache: "no-store",
+        credentials: this.credentials,
+        signal: AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS),
+      });
       state = await reply.json();
       if (!(await isProof(state.proof, this.proofKey, challenge))) throw new Error("Another program is using this address.");
     } catch (error) {
@@ -262,11 +273,12 @@ function forgetDrafts(question) {
 }
 
 showTimesInTheReadersZone();
+const live = document.getElementById("live");
+const clockDifference = live ? Date.parse(live.dataset.now) - Date.now() : 0;
 countDown();
 ignoreLeftoverInput();
 const sent = document.querySelector("[data-sent]");
 if (sent) forgetDrafts(sent.dataset.sent);
-const live = document.getElementById("live");
 const connection = live && new Connection(live.dataset);
 if (connection) holdLinks(connection);
 const form = document.querySelector("form.answer:not(.review-decision)");

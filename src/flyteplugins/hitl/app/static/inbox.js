@@ -16,7 +16,7 @@
   function showHowLong() {
     for (const time of document.querySelectorAll(".inbox-facts time")) {
       time.dataset.local ??= time.textContent;
-      const left = new Date(time.dateTime).getTime() - Date.now();
+      const left = timeUntil(time);
       time.textContent = Math.abs(left) < DAY_MS ? inWords(left) : time.dataset.local;
       time.title = time.dataset.local;
       time.closest(".inbox-deadline")?.classList.toggle("inbox-soon", left < SOON_MS);
