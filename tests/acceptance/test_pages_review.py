@@ -390,6 +390,48 @@ def test_unsaved_changes_to_an_item_are_kept_in_the_page(app: LocalApp, page: Pa
     assert [each and each.total for each in request.wait()] == [99.0, 10.0, None, None]
 
 
+def test_the_form_shows_a_correction_by_another_reviewer(app: LocalApp, page: Page) -> None:
+    invoices = [{"customer": "Too long for a summary. " * 10, "total": 1.0}] * 2
+    request = app.review(invoices, Invoice)
+    save_decisions(app, request, dict(enumerate(invoices)))
+    app.open(page, request)
+    ready(page)
+    save_decisions(app, request, {number: {**invoices[0], "total": 990.0 + number} for number in range(2)})
+    expect(page.get_by_label("Total")).to_have_value("991.0", timeout=20_000)
+    page.get_by_role("button", name="Previous").click()
+    expect(page.get_by_label("Total")).to_have_value("990.0")
+
+
+def test_the_form_shows_a_decision_that_was_saved_after_an_outage(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(INVOICES, Invoice, initial=INVOICES)
+    app.open(page, request)
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    page.get_by_label("Total").fill("999")
+    page.get_by_role("button", name="Save and continue").click()
+    heading(page, 2, 4)
+    page.goto(f"{app.link(request).url}&item=1")
+    expect(page.locator(".review-saved")).to_contain_text("Offline")
+    page.unroute("**/review/progress")
+    expect(page.get_by_label("Total")).to_have_value("999.0", timeout=20_000)
+    watched.faults.clear()  # The browser logs each 503.
+
+
+def test_a_change_behind_the_dialog_is_not_submitted(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(texts(2), allow_partial=True)
+    save_decisions(app, request, {0: True})
+    app.open(page, request)
+    ready(page)
+    page.locator("#review-send").click()
+    expect(page.get_by_role("dialog")).to_be_visible()
+    save_decisions(app, request, {1: False})
+    expect(page.locator(".review-entry").last).to_contain_text("Reject", timeout=20_000)
+    with page.expect_response("**/review/submit*") as submitted:
+        confirm(page, "Submit")
+    assert submitted.value.status == 409
+    watched.faults.clear()
+
+
 def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES, is_validated=True)
     save_decisions(app, request, dict(enumerate(INVOICES)))

@@ -8,6 +8,7 @@ class ReviewForms {
     this.left = new Map();
     this.number = number;
     this.isFirst = true;
+    this.version = 0;
     this.prepare();
   }
 
@@ -22,8 +23,8 @@ class ReviewForms {
     this.saved = entriesOf(this.form);
   }
 
-  // Shows an item's form: the old one if it has unsaved entries, or else a new one from `markup`.
-  show(number, markup) {
+  // Shows an item's form: the old one if it has unsaved entries, or else a new one.
+  show(number, item) {
     const isThere = this.isFirst && number === this.number;
     this.isFirst = false;
     if (isThere) return;
@@ -31,12 +32,27 @@ class ReviewForms {
     this.number = number;
     const left = this.left.get(number);
     if (left) {
-      this.saved = left.saved;
+      Object.assign(this, { saved: left.saved, markup: null, version: 0 });
       if (left.form !== this.form) this.place.replaceChildren(left.form);
     } else {
-      this.place.innerHTML = markup;
-      this.prepare();
+      this.replace(item);
     }
+  }
+
+  replace({ form, version }) {
+    Object.assign(this, { markup: form, version });
+    this.place.innerHTML = form;
+    this.prepare();
+  }
+
+  // Shows the item's latest decision in the current form.
+  update(item) {
+    this.version = item.version;
+    if (item.form === this.markup) return;
+    const focused = this.place.contains(document.activeElement) && document.activeElement.id;
+    this.left.delete(this.number);
+    this.replace(item);
+    if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
   }
 
   leave() {
@@ -47,7 +63,7 @@ class ReviewForms {
 
   // Treats the entries as saved until the app rejects them.
   sent(entries) {
-    this.saved = entries;
+    Object.assign(this, { saved: entries, markup: null });
     this.left.set(this.number, { form: this.form, saved: entries, isSent: true });
   }
 

@@ -12,13 +12,32 @@ class ReviewItems extends Map {
     this.changed = changed;
     this.starts = [];
     this.fetching = null;
+    // An item's form contains its decision. So each change starts a new version, and older forms are loaded again.
+    this.version = 0;
+    this.allChangedIn = 0;
+    this.changedIn = new Map();
+  }
+
+  // Drops an item whose decision has changed on this page.
+  forget(number) {
+    this.delete(number);
+    this.changedIn.set(number, ++this.version);
+  }
+
+  // Others may have changed any decision. The items stay, so that people can continue during an outage.
+  expire() {
+    this.allChangedIn = ++this.version;
+  }
+
+  isCurrent(number, version = this.get(number)?.version) {
+    return version >= Math.max(this.allChangedIn, this.changedIn.get(number) ?? 0);
   }
 
   async ensure(number) {
     if (this.fetching) await this.fetching;
-    if (!this.has(number)) await this.fetch(Math.floor(number / ITEMS_AT_ONCE) * ITEMS_AT_ONCE);
+    if (!this.isCurrent(number)) await this.fetch(Math.floor(number / ITEMS_AT_ONCE) * ITEMS_AT_ONCE);
     // A reply with long items ends early.
-    if (!this.has(number)) await this.fetch(number);
+    if (!this.isCurrent(number)) await this.fetch(number);
   }
 
   fetchAhead(number) {
@@ -30,9 +49,10 @@ class ReviewItems extends Map {
 
   async fetch(start) {
     await connection.check();
+    const { version } = this;
     const reply = await fetch(this.addressOf({ start, count: ITEMS_AT_ONCE }), { cache: "no-store" });
     if (!reply.ok) throw new Error(String(reply.status));
-    for (const item of (await reply.json()).items) this.set(item.number, item);
+    for (const item of (await reply.json()).items) this.set(item.number, { ...item, version });
     this.starts = [...this.starts.filter((each) => each !== start), start];
     while (this.starts.length > MAX_BATCHES) {
       const oldest = this.starts.shift();

@@ -12,6 +12,7 @@ class Review {
     this.wanted = this.number;
     this.seen = 0;
     this.least = 0;
+    this.seenAtStart = Number(document.getElementById("review-submit").elements.seen.value);
     this.isChoice = data.kind === "choice";
     this.allowPartial = data.partial === "yes";
     this.address = (what, parameters = {}) => {
@@ -115,23 +116,25 @@ class Review {
     }
     // Replies can arrive out of order. An old one must not show a saved decision as undecided.
     if (progress.decided !== null && progress.seen >= this.least) this.take(progress);
+    await this.updateForm();
   }
 
   take(progress) {
-    const before = this.decided;
+    if (this.forms && progress.seen !== this.seenAtStart) this.items.expire();
     this.seen = this.least = progress.seen;
     this.decided = new Map(Object.entries(progress.decided).map(([number, text]) => [Number(number), text]));
     for (const [number, entries] of this.queue.pending) this.note(number, entries);
-    if (!this.isChoice) this.forgetChanged(before);
     this.relist();
     this.draw();
   }
 
-  // Drops loaded forms with outdated decisions.
-  forgetChanged(before) {
-    for (const number of this.items.keys()) {
-      if (before.get(number) !== this.decided.get(number)) this.items.delete(number);
-    }
+  // Makes the form show the decision that would be submitted, unless someone is typing in it.
+  async updateForm() {
+    const { number, forms, items } = this;
+    const isIdle = () => this.number === number && !this.isMoving && !this.queue.pending.has(number) && !forms.isTyped(number);
+    if (!forms || items.isCurrent(number, forms.version) || !isIdle()) return;
+    await items.ensure(number).catch(() => {});
+    if (items.isCurrent(number) && isIdle()) forms.update(items.get(number));
   }
 
   note(number, entries) {
@@ -142,10 +145,9 @@ class Review {
   async show(number, { isQuiet = false, prefix = "" } = {}) {
     if (number < 0 || number >= this.count) return;
     this.wanted = number;
-    if (!this.items.has(number)) {
-      try {
-        await this.items.ensure(number);
-      } catch {
+    if (!this.items.isCurrent(number)) {
+      await this.items.ensure(number).catch(() => {});
+      if (!this.items.has(number)) {
         if (this.wanted === number) this.wanted = this.number;
         showNotice("The item couldn’t be loaded. Try again in a moment.");
         return;
@@ -187,7 +189,7 @@ class Review {
 
   // Buttons are the same for all items. Other forms come with the item.
   fill(item) {
-    if (this.forms) return this.forms.show(this.number, item.form);
+    if (this.forms) return this.forms.show(this.number, item);
     const form = this.place.querySelector("form");
     form.elements.item.value = this.number + 1;
     form.setAttribute("aria-label", `Decision on item ${this.number + 1}`);
@@ -281,7 +283,7 @@ class Review {
     if (this.forms) {
       for (const [number] of changes) {
         this.forms.forget(number);
-        this.items.delete(number);
+        this.items.forget(number);
       }
       await this.queue.flush();
     }
@@ -346,7 +348,7 @@ class Review {
     if (!(await askFirst(`Apply ${words} to ${more} like this one?`, "Apply"))) return undefined;
     this.remember(rest.map((each) => [each, null]));
     this.put(rest.map((each) => [each, entries]));
-    for (const each of rest) if (!this.isChoice) this.items.delete(each);
+    for (const each of rest) if (!this.isChoice) this.items.forget(each);
     return this.goOn(number, `Applied to ${more}. `);
   }
 
@@ -354,8 +356,9 @@ class Review {
     if (this.forms) {
       for (const [number] of changes) {
         this.forms.kept(number);
-        this.items.delete(number);
+        this.items.forget(number);
       }
+      setTimeout(() => this.updateForm()); // Later, because the page usually goes on to another item.
     }
     this.least = Math.max(this.least, progress.seen || 0);
     // If the app had this batch already, someone may have corrected it since. So load all decisions.
@@ -384,6 +387,7 @@ class Review {
     await this.queue.flush();
     if (!this.queue.isEmpty) return showNotice("Some decisions aren’t saved yet, because the app can’t be reached. Nothing is lost. Submit when the app is back.");
     await this.refresh();
+    const { seen } = this; // Nobody sees what changes behind the dialog.
     const left = this.count - this.decided.size;
     if (left && !this.allowPartial) {
       const next = this.nextUndecided(this.number);
@@ -394,7 +398,7 @@ class Review {
     if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}`, "Submit"))) return undefined;
     if (!(await connection.check().catch(() => null))) return undefined;
     const form = document.getElementById("review-submit");
-    form.elements.seen.value = this.seen;
+    form.elements.seen.value = seen;
     form.setAttribute("aria-busy", "true");
     return form.submit();
   }
