@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from urllib.parse import urljoin
 
 import httpx
+import pandas as pd
+import pytest
+from pydantic import SecretStr
 
 from tests.support.pages import check_security_headers, parse_page, parse_problem
 from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, Headers, matching
@@ -85,3 +89,21 @@ def test_404_for_everything_is_an_outage(broken: FaultySite) -> None:
     for folder in ("/items/", "/checks/"):
         broken.proxy.fail(matching("GET", folder), NO_SUCH_KEY, ALWAYS)
     assert broken.site.client.get(link.form_url).status_code == 503
+
+
+@pytest.mark.parametrize("fault", [NO_SUCH_KEY, Fault.status(200, b"Back soon")], ids=["missing", "maintenance"])
+def test_an_outage_does_not_look_like_a_damaged_table(broken: FaultySite, fault: Fault) -> None:
+    link = broken.site.ask(pd.DataFrame, initial=pd.DataFrame({"cost": [1]}))
+    broken.site.client.get(link.form_url).raise_for_status()
+    broken.proxy.fail(matching("GET", "/attachments/"), fault, ALWAYS)
+    broken.proxy.fail(matching("GET", "/checks/create-only"), fault, ALWAYS)
+    assert_unavailable(broken.site.send_json(link, {}))
+
+
+def test_a_new_secret_must_be_entered_again_after_an_outage(broken: FaultySite) -> None:
+    link = broken.site.ask(SecretStr, initial=SecretStr("old"))
+    form = parse_page(broken.site.client.get(link.form_url))
+    broken.proxy.down()
+    typed, kept = (broken.site.client.post("/submit", data=form.fields | {"value": text}) for text in ("new", ""))
+    assert re.search(r'type="password"[^>]* required', typed.text)
+    assert 'type="password"' not in kept.text

@@ -108,6 +108,14 @@ async def test_rejects_another_kind_of_server(local_store: str, status: int, bod
 
 
 @pytest.mark.asyncio
+async def test_waits_for_a_maintenance_page_to_go_away_if_the_app_worked_before(local_store: str) -> None:
+    with fixed_server(200, b"<h1>Back soon</h1>") as endpoint, pytest.raises(AppUnavailable) as caught:
+        await ask(local_store, endpoint, was_found=True)
+
+    assert caught.value.retry_for_seconds > 60
+
+
+@pytest.mark.asyncio
 @pytest.mark.parametrize("status", [404, 503])
 async def test_only_warns_about_errors_if_the_app_worked_before(
     local_store: str, warnings: pytest.LogCaptureFixture, status: int

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
@@ -157,6 +158,24 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(proxy: FaultProxy, s
     assert await event.status.aio() == "pending"
 
 
+@pytest.mark.filterwarnings("ignore:Exception ignored in. <function AbstractBufferedFile")  # A bug in obstore.
+async def test_a_file_to_show_is_not_missing_while_the_store_seems_empty(
+    proxy: FaultProxy, s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder = s3_server.fresh()
+    await obstore.put_async(open_store(folder), "costs.csv", b"a,b\n1,2\n")
+    await hitl.new_event.aio("first", bool)
+    shorten(monkeypatch, missing_file=0)
+    proxy.fail(matching("GET", "prefix="), Fault.status(200, b"<ListBucketResult/>"), times=1000)
+    proxy.fail(matching(), NO_SUCH_KEY, times=1000)
+    asyncio.get_running_loop().call_later(2, proxy.clear)
+
+    event = await hitl.new_event.aio("deploy", bool, show=File(path=f"{folder}/costs.csv"))
+    gc.collect()  # Otherwise, the warning would fail another test.
+
+    assert await event.status.aio() == "pending"
+
+
 async def test_slow_tries_do_not_use_up_the_time_to_retry(proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch) -> None:
     event = await hitl.new_event.aio("deploy", data_type=bool)
     shorten(monkeypatch, counted_per_try=0)
@@ -200,6 +219,30 @@ async def test_a_maintenance_page_counts_as_an_outage(proxy: FaultProxy, method:
 
     assert await event.status.aio() == "pending"
     assert (await event.cancel.aio()).asked_at.year > 1970
+
+
+async def test_a_maintenance_page_from_one_of_two_servers_counts_as_an_outage(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("deploy", bool)
+    proxy.fail(matching("GET", "/responses/"), Fault.status(200, b"Back soon"), times=2)
+
+    assert await event.status.aio() == "pending"
+
+
+async def test_a_tool_call_is_not_asked_again_if_the_store_says_that_its_result_is_missing(
+    proxy: FaultProxy, tmp_path: Path
+) -> None:
+    @hitl.requires_approval(when=lambda: False, timeout_seconds=1)
+    async def pay() -> str:
+        return "Paid"
+
+    with entered(task_context(tmp_path)):
+        await pay()
+    proxy.fail(matching("GET", "/result.json"), NO_SUCH_KEY)
+    proxy.forget_requests()
+    with entered(task_context(tmp_path)):
+        assert await pay() == "Paid"
+
+    assert not [path for method, path in proxy.requests if method == "PUT"]
 
 
 @pytest.mark.parametrize("is_long", [False, True])

@@ -84,8 +84,15 @@ async def _convert(thing: object, number: int) -> tuple[Any, Draft, ExitStack]:
 
 
 async def _store_attachment(thing: object, number: int, blobs: Blobs, retry: Retry) -> Attachment:
+    async def convert() -> tuple[Any, Draft, ExitStack]:
+        try:
+            return await _convert(thing, number)
+        except StoreUnavailable:
+            await blobs.store.check_up()  # The file may only seem to be missing, like everything else on its server.
+            raise
+
     # Each step has its own retries. A plot may look different if it's drawn again, which would change the question.
-    shown, draft, folders = await retry(partial(_convert, thing, number))
+    shown, draft, folders = await retry(convert)
     with folders:
         files = []
         for each in draft.files:

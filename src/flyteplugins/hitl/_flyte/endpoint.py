@@ -18,7 +18,7 @@ import httpx
 from .._core.concurrency import in_thread, with_timeout
 from .._core.settings import Settings, variable_of
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, proof_key
-from .._storage.objects import without_secrets
+from .._storage.objects import REFUSED_SECONDS, without_secrets
 from .._text import clean_line
 from ..errors import AppUnavailable
 
@@ -212,11 +212,12 @@ async def check_endpoint(endpoint: str, store: str, store_id: str, *, was_found:
             *(_ENDPOINT, endpoint, result.detail, variable_of("check_endpoint")),
         )
     else:
+        seconds = REFUSED_SECONDS if was_found else 0.0  # It may be a proxy's maintenance page.
         raise AppUnavailable(
             f"No app answers at {_ENDPOINT}={endpoint} ({result.detail}). Set it to an address where the "
             "workflow can reach the app, such as https://hitl.example.org. Or remove the setting, and the workflow "
             f"starts an app. If only people can reach the address, set {variable_of('check_endpoint')}=false.",
-            retry_for_seconds=math.inf if result.kind is ServerKind.NOBODY else 0.0,
+            retry_for_seconds=math.inf if result.kind is ServerKind.NOBODY else seconds,
         )
 
 

@@ -45,6 +45,7 @@ class LargeObjects:
     """
 
     def __init__(self, store: Store) -> None:
+        self._store = store
         self._backend = store.backend
 
     async def put(self, path: str, chunks: Iterable[bytes], size: int) -> None:
@@ -110,8 +111,7 @@ class LargeObjects:
                 async with store_slot():
                     return bytes(await obstore.get_range_async(self._backend.bulk, path, start=position, end=until))
             except FileNotFoundError as error:
-                await self._backend.check_missing(path, error)
-                raise self._missing_error(path) from None
+                raise await self._missing_error(path, error) from None
 
         for position in range(start, end, CHUNK_BYTES):
             try:
@@ -126,8 +126,7 @@ class LargeObjects:
             try:
                 found = await obstore.get_async(self._backend.bulk, path)
             except FileNotFoundError as error:
-                await self._backend.check_missing(path, error)
-                raise self._missing_error(path) from None
+                raise await self._missing_error(path, error) from None
             if found.meta["size"] > limit:
                 raise DamagedRecord(
                     f"{self._backend.display_path(path)} has {found.meta['size']:,} bytes. The limit is {limit:,}. "
@@ -137,7 +136,9 @@ class LargeObjects:
 
         return await self._backend.retry(read, "read", path)
 
-    def _missing_error(self, path: str) -> DamagedRecord:
+    async def _missing_error(self, path: str, error: FileNotFoundError) -> DamagedRecord:
+        await self._backend.check_missing(path, error)
+        await self._store.check_up()
         return DamagedRecord(
             f"{self._backend.display_path(path)} is missing. A person or a lifecycle rule may have deleted it. Restore "
             "it, or ask again."
@@ -169,6 +170,7 @@ class Blobs:
     """Content stored under its own hash, below `attachments/`. Storing the same bytes again changes nothing."""
 
     def __init__(self, store: Store) -> None:
+        self.store = store
         self._objects = LargeObjects(store)
 
     async def put(self, content: Path | bytes) -> tuple[str, int]:
@@ -191,6 +193,7 @@ class Blobs:
         """Reads a blob of at most `limit` bytes."""
         content = await self._objects.read(_path(digest), limit)
         if (await in_thread(hashlib.sha256, content)).hexdigest() != digest:
+            await self.store.check_damage(_path(digest), content)
             raise DamagedRecord(f"{_path(digest)} was changed by another program. Delete it, and ask again.")
         return content
 

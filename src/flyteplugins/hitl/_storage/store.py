@@ -168,7 +168,7 @@ class Store:
             try:
                 record = await in_thread(parse) if is_large or shorten else parse()
             except DamagedRecord:
-                await self._check_damage(path, content)
+                await self.check_damage(path, content)
                 raise
         if not record.belongs_at(path):
             raise DamagedRecord(
@@ -177,24 +177,37 @@ class Store:
             )
         return record
 
-    async def _check_damage(self, path: str, content: bytes) -> None:
-        """Raises `StoreUnavailable` if invalid content isn't the object, but a gateway's reply to everything."""
+    async def check_damage(self, path: str, content: bytes) -> None:
+        """Raises `StoreUnavailable` if invalid content isn't the object, but a gateway's reply."""
         if self.backend.folder is not None or not self._is_checked:
             return
-        check, again = await self.backend.get(_CHECK_PATH), await self.backend.get(path)
-        if again != content or (check is not None and b'"create_only"' not in check):
+        # Reading it again isn't enough, because a gateway may only reply to some requests. But it can't fake a listing.
+        listed = None
+        async with contextlib.aclosing(self.backend.list_objects(path.rpartition("/")[0], path[:-1])) as entries:
+            async for entry in entries:
+                if entry["path"] >= path:
+                    listed = entry["path"], entry["size"]
+                    break
+        if listed != (path, len(content)):
             shown = self.backend.display_path(path)
             raise StoreUnavailable(f"The store sent something else instead of {shown}. Check that its server is up.")
 
-    async def read_expected(self, path: str, kind: type[RecordT]) -> RecordT | None:
-        """Reads a record that should exist.
+    async def check_up(self) -> None:
+        """Raises `StoreUnavailable` if an object that every store has can't be read. Call it before blaming another.
 
         A restarting server may report every object as missing. `Backend.check_missing` only catches a gateway's 404.
         """
+        if self.backend.folder is not None:
+            return
+        content = await self.backend.get(_CHECK_PATH)
+        if content is None or b'"create_only"' not in content:
+            raise StoreUnavailable(f"The store {self.url} suddenly seems empty. Check that its server is running.")
+
+    async def read_expected(self, path: str, kind: type[RecordT]) -> RecordT | None:
+        """Reads a record that should exist. If it's missing, this makes sure that the store is up."""
         if (record := await self.read(path, kind)) is not None:
             return record
-        if self.backend.folder is None and not await self.exists(_CHECK_PATH):
-            raise StoreUnavailable(f"The store {self.url} suddenly seems empty. Check that its server is running.")
+        await self.check_up()
         return await self.read(path, kind)
 
     async def sizes(self, folder: str) -> dict[str, int]:

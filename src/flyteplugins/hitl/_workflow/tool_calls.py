@@ -279,7 +279,7 @@ class ToolCall:
         return f"remembered/{self._links.call_id(self._digest(self._origin.run_id(), values))}"
 
     async def _read(self, name: str, kind: type[RecordT]) -> RecordT | None:
-        return await self._retry(partial(self._runtime.service.store.read, self._path(name), kind))
+        return await self._retry(partial(self._runtime.service.store.read_expected, self._path(name), kind))
 
     async def _create(self, name: str, record: RecordT) -> tuple[RecordT, bool]:
         return await self._retry(partial(self._runtime.service.store.create, self._path(name), record))
