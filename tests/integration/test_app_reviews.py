@@ -304,6 +304,17 @@ def test_invalid_decisions_do_not_count_at_the_deadline(
     assert "that pass its checks" in site.client.get(link.form_url).text
 
 
+def test_a_restart_gets_the_decisions_that_were_valid_at_the_deadline(site: Site) -> None:
+    def attempt(taken: int) -> Question:
+        options: dict[str, Any] = {"allow_partial": True, "timeout_seconds": 4, "run_name": "books slots"}
+        return ask(site, 2, int, validate=lambda slots: {str(taken): "Taken."} if slots[taken] else None, **options)
+
+    first = attempt(taken=1)
+    assert save_decisions(site, first, {0: 9, 1: 10}).status_code == 200
+    assert first.wait() == [9, None]
+    assert attempt(taken=0).wait() == [9, None]
+
+
 def test_decisions_are_not_converted_again_for_each_invalid_one(site: Site) -> None:
     converted = []
 

@@ -46,7 +46,7 @@ from flyteplugins.hitl.errors import DeadlinePassed, InvalidParameter, Unsupport
 from tests.support.pages import FilledForm, Page, get_status
 from tests.support.scripts import Link
 from tests.support.shapes import SHAPES
-from tests.support.sites import LocalApp, local_app
+from tests.support.sites import LocalApp, Question, local_app
 
 pytestmark = pytest.mark.slow
 
@@ -442,6 +442,47 @@ def test_a_renamed_key_keeps_its_hidden_data() -> None:
     FilledForm(event).press("remove:value:0").type({"value.1.key": "old"}).send()
 
     assert [(key, each._source) for key, each in event.wait().items()] == [("old", "page 2")]
+
+
+def test_swapped_keys_are_listed_as_changes_even_if_their_rows_look_the_same() -> None:
+    event = ask(dict[str, Line], {name: Line(Decimal(1)) for name in ("prod", "dev", "test")})
+    FilledForm(event).type({"value.0.key": "dev", "value.1.key": "prod", "value.2.value.price": "2"}).send()
+
+    assert {change.path for change in event.response().changes} == {"prod", "dev", "test.price"}
+
+
+@pytest.mark.parametrize("is_review", [False, True])
+def test_hidden_data_stays_with_its_key_if_a_restart_has_another_order(app: LocalApp, is_review: bool) -> None:
+    scores, run_name = {"a": score(1), "b": score(2)}, uuid4().hex
+
+    def attempt(names: str) -> Question:
+        initial = {name: scores[name] for name in names}
+        if is_review:
+            return app.review(["item"], dict[str, Score], initial=[initial], run_name=run_name)
+        return app.ask(dict[str, Score], initial=initial, run_name=run_name)
+
+    FilledForm(attempt("ab").event).type({"value.1.key": "c"}).send("review/decide" if is_review else "submit")
+    if is_review:
+        link = attempt("ab")
+        httpx.post(
+            f"{app.endpoint}/review/submit", data={"request_id": link.request_id, "token": link.token, "seen": 1}
+        )
+
+    got = attempt("ba").wait()
+    assert {name: each._source for name, each in (got[0] if is_review else got).items()} == {
+        "a": "page 1",
+        "c": "page 2",
+    }
+
+
+def test_a_secret_can_be_replaced_if_a_validator_salts_it() -> None:
+    class Account(BaseModel):
+        password: Annotated[
+            SecretStr, AfterValidator(lambda secret: SecretStr(uuid4().hex + secret.get_secret_value()))
+        ]
+
+    got = send_edited(Account, Account(password=SecretStr("old")), {"value.password": "new"})
+    assert got.password.get_secret_value().endswith("new")
 
 
 def test_a_program_can_edit_one_of_several_equal_rows() -> None:

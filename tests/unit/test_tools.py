@@ -71,6 +71,26 @@ def test_edits_are_validated_and_reported_to_the_model() -> None:
     assert [error.field for error in asked[0].errors] == ["value.arguments.amount"] * 2
 
 
+def test_a_call_can_be_declined_after_its_arguments_have_become_invalid() -> None:
+    taken: list[str] = []
+
+    def is_free(slot: str) -> str:
+        if slot in taken:
+            raise ValueError("The slot is taken.")
+        return slot
+
+    def book(slot: str) -> str:
+        return "Booked"
+
+    def reply(_: object) -> object:
+        taken.append("9:00")
+        return declined("Too late.")
+
+    book.__annotations__["slot"] = Annotated[str, AfterValidator(is_free)]
+    with answers({"book": reply}):
+        assert "Too late." in hitl.requires_approval(book)("9:00")
+
+
 def test_rules_and_types_decide_without_asking() -> None:
     bank = Bank(when=is_large)
     with answers({}):

@@ -144,7 +144,8 @@ class PydanticSpec(AnswerSpec[T]):
                 baseline = UNKNOWN
         edits = Edits.of(value, () if is_untouched else self.changes(value, rows), rows or {})
         merged = self._editor.merge(original, baseline, answer, edits)
-        if self.needs_workflow and not is_untouched and given.json != given.untouched:
+        may_keep_secrets = self.needs_workflow and not is_untouched and given.json != given.untouched
+        if may_keep_secrets and self._editor.secrets_in(answer) != self._editor.secrets_in(merged):
             checked = self._validate(self._editor.with_kept_secrets(value, merged))  # Validators haven't seen them yet.
             if self._editor.secrets_in(checked) != self._editor.secrets_in(merged):
                 raise InvalidValue("The original secret can't be kept with these changes. Enter it again.")

@@ -8,7 +8,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any, TypeGuard, TypeVar
 from urllib.parse import urlencode
 
 from pydantic import JsonValue
@@ -58,6 +58,12 @@ Rows = Mapping[str, Sequence[int | None]]
 """By the path of a list or map: the index of the initial row that each row comes from, or `None` for an added row."""
 
 
+def _are_possible(rows: Sequence[int | None] | None, before: int, after: int) -> TypeGuard[Sequence[int | None]]:
+    """Whether the origins of rows fit the number of rows before and after. They come from a client."""
+    taken = [row for row in rows or () if row is not None]
+    return rows is not None and len(rows) == after and len(set(taken)) == len(taken) and {*taken} <= {*range(before)}
+
+
 def matching_rows(
     before: Sequence[str], after: Sequence[str], rows: Sequence[int | None] | None
 ) -> Sequence[int | None]:
@@ -66,9 +72,7 @@ def matching_rows(
     Args:
         rows: What the form knows. Returned if it is possible.
     """
-    taken = [row for row in rows or () if row is not None]
-    is_possible = len(set(taken)) == len(taken) and set(taken) <= {*range(len(before))}
-    if rows is not None and len(rows) == len(after) and is_possible:
+    if _are_possible(rows, len(before), len(after)):
         return rows
     places: defaultdict[str, deque[int]] = defaultdict(deque)
     for number, text in enumerate(before):
@@ -77,6 +81,33 @@ def matching_rows(
     # If one of several equal rows was removed, it is unclear which.
     certain = {text for text, numbers in places.items() if len(numbers) == counts[text]}
     return [places[text].popleft() if text in certain else None for text in after]
+
+
+def renumber_rows(rows: Rows, answer: JsonValue, shown: JsonValue, own: JsonValue) -> Rows:
+    """Converts row numbers in the initial value that a form showed to those in an equal value.
+
+    The keys of its maps may be in another order, such as after a restart.
+    """
+    renumbered = dict(rows)
+
+    def visit(part: Any, before: Any, mine: Any, path: Path) -> None:
+        if not isinstance(part, (dict, list)) or not type(part) is type(before) is type(mine):
+            return
+        steps, names = (list(each if isinstance(each, dict) else range(len(each))) for each in (part, before))
+        origins, sources = rows.get(format_path(path)), steps
+        if _are_possible(origins, len(names), len(steps)):
+            sources = [None if row is None else names[row] for row in origins]
+            if isinstance(mine, dict):
+                numbers = {name: number for number, name in enumerate(mine)}
+                renumbered[format_path(path)] = [numbers.get(name) for name in sources]
+        known = set(names)
+        for step, source in zip(steps, sources, strict=True):
+            if source in known:
+                visit(part[step], before[source], mine[source], (*path, step))
+
+    if json.dumps(shown) != json.dumps(own):
+        visit(answer, shown, own, (ROOT,))
+    return renumbered
 
 
 def rows_by_item(rows: Rows | None) -> Mapping[int, Rows]:
@@ -102,10 +133,7 @@ def _row_names(count: int, rows: Sequence[int | None] | None) -> dict[str, str]:
 
 def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change]:
     if isinstance(before, dict) and isinstance(after, dict):
-        names = dict.fromkeys((*before, *after))
-        pairs: Iterable[tuple[Any, Any]] = (
-            (name if name in before else None, name if name in after else None) for name in names
-        )
+        pairs = _pair_keys(before, after, rows.get(format_path((ROOT, *path))))
     elif isinstance(before, list) and isinstance(after, list):
         pairs = _pair_rows(before, after, rows.get(format_path((ROOT, *path))))
     else:
@@ -119,6 +147,21 @@ def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change
             yield Change(path=format_path((*path, new)), kind="added", before=None, after=after[new])
         else:
             yield from _changes(before[old], after[new], (*path, new), rows)
+
+
+def _pair_keys(
+    before: Mapping[str, Any], after: Mapping[str, Any], rows: Sequence[int | None] | None
+) -> Iterator[tuple[Any, Any]]:
+    """Yields each key before and after; `None` if it was added or removed."""
+    names, renamed = list(before), set()
+    if _are_possible(rows, len(before), len(after)):
+        # A row that takes the key of another brings its own secrets and hidden data, even if it looks the same.
+        renamed = {name for name, row in zip(after, rows, strict=True) if row is not None and names[row] != name}
+    for name in dict.fromkeys((*before, *after)):
+        if name in before and name in renamed:
+            yield from ((name, None), (None, name))
+        else:
+            yield name if name in before else None, name if name in after else None
 
 
 def _pair_rows(

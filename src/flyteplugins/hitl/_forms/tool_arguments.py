@@ -12,7 +12,7 @@ from decimal import Decimal
 from types import GenericAlias, SimpleNamespace, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 
-from pydantic import BaseModel, BeforeValidator, TypeAdapter, ValidationError
+from pydantic import BaseModel, BeforeValidator, JsonValue, TypeAdapter, ValidationError
 from pydantic.errors import PydanticUserError
 from pydantic.fields import FieldInfo
 from pydantic_core import to_json
@@ -24,7 +24,8 @@ from .._text import type_of
 from ..errors import InvalidParameter
 from .answer_spec import PydanticSpec, spec_for
 from .choices import ToolCallType
-from .form import check_sendable
+from .containers import members_of
+from .form import Rows, check_sendable
 from .python_types import as_python, flyte_reference, infer_type, map_arguments, to_pydantic_type
 from .scalars import HIDDEN
 
@@ -122,6 +123,14 @@ class Parameters:
         return TypeAdapter(to_pydantic_type(self._returns)).validate_json(text)
 
 
+class _ToolCallSpec(PydanticSpec[Any]):
+    def from_json(self, value: JsonValue, rows: Rows | None = None) -> Any:
+        decision = members_of(value)
+        if decision.get("approved") is False:  # The arguments may have become invalid, and nothing will use them.
+            return {name: part for name, part in decision.items() if name != "arguments"}
+        return super().from_json(value, rows)
+
+
 def _spec(fields: Mapping[str, Any], arguments: Mapping[str, Any], remember: Sequence[str]) -> PydanticSpec[Any]:
     settings = Settings.from_environment()
     typed_dict: Any = TypedDict
@@ -140,7 +149,7 @@ def _spec(fields: Mapping[str, Any], arguments: Mapping[str, Any], remember: Seq
     if remember:
         same = " and ".join(name.replace("_", " ") for name in remember)
         properties["remember"].update(title=f"Don’t ask again in this run for the same {same}", default=False)
-    return spec
+    return _ToolCallSpec(**vars(spec))
 
 
 def to_stable_json(value: Any, *, secrets: bool = False) -> Any:

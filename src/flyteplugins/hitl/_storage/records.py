@@ -368,6 +368,12 @@ class Heartbeat(RequestRecord):
 # The progress of a review
 
 
+class RejectedDecisions(RequestRecord):
+    """The items whose decisions failed validation at the deadline. Stored, so that a restart gets the same ones."""
+
+    numbers: tuple[int, ...]
+
+
 class Batch(Record):
     """An entry in the log of a review: decisions made together. They override those of earlier entries."""
 

@@ -33,8 +33,8 @@ from .._events.service import Service
 from .._events.uploads import store_table
 from .._flyte import context
 from .._forms.answer_spec import AnswerSpec, ProvidedValue, PydanticSpec, ReviewSpec, spec_for
-from .._forms.containers import review_schema
-from .._forms.form import check_sendable
+from .._forms.containers import items_of, review_schema
+from .._forms.form import Rows, check_sendable, renumber_rows
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
 from .._forms.naive_datetimes import with_naive_datetimes
 from .._forms.python_types import as_python, is_missing, without_gaps
@@ -48,11 +48,14 @@ from .._storage.records import (
     Items,
     Origin,
     Question,
+    RejectedDecisions,
     Request,
     Response,
     Review,
     canonical_json,
+    path_by_origin,
 )
+from .._storage.store import new_nonce
 from .._text import clean_line, first_line, short_repr, type_of
 from ..errors import (
     DamagedRecord,
@@ -125,23 +128,38 @@ class WaitableRequest(Generic[T]):
 
     async def _without_invalid_decisions(self, response: Response) -> Response:
         """Validates the decisions that a review had at its deadline, because nobody submitted them."""
-        question = self.request.question
-        while question.is_validated and response.is_partial(self.request):
-            if not (errors := await self._all_errors(response)):
-                break
-            logger.warning("Ignoring decisions on “%s”: %s", clean_line(question.name), clean_line(errors[0].reason))
-            invalid = _invalid_items(errors)
-            saved: Any = response.value
-            kept: Any = [None if str(number) in invalid else each for number, each in enumerate(saved)]
-            if kept == saved or all(each is None for each in kept):  # Then it times out as if nobody had decided.
-                kept = None if question.on_timeout is None else question.on_timeout.value
-            response = response.model_copy(update={"value": kept})
-        return response
+        if not self.request.question.is_validated or not response.is_partial(self.request):
+            return response
+        store, request_id = self.runtime.service.store, self.request.request_id
+        path = f"{path_by_origin('verdicts', request_id)}.rejected.json"
+        rejected = await self._retry(partial(store.read, path, RejectedDecisions), "read the answer to")
+        if rejected is None:
+            numbers = tuple(sorted(await self._invalid_decisions(response)))
+            found = RejectedDecisions(nonce=new_nonce(), request_id=request_id, numbers=numbers)
+            rejected, _ = await self._retry(partial(store.create, path, found), "validate the answer to")
+        return self._without(response, set(rejected.numbers))
+
+    async def _invalid_decisions(self, response: Response) -> set[int]:
+        name, invalid = clean_line(self.request.question.name), set[int]()
+        while response.is_partial(self.request) and (errors := await self._all_errors(response)):
+            logger.warning("Ignoring decisions on “%s”: %s", name, clean_line(errors[0].reason))
+            decided = {number for number, each in enumerate(items_of(response.value)) if each is not None}
+            named = _invalid_items(errors)
+            invalid |= {number for number in decided if str(number) in named} or decided
+            response = self._without(response, invalid)
+        return invalid
+
+    def _without(self, response: Response, numbers: set[int]) -> Response:
+        kept: Any = [None if number in numbers else each for number, each in enumerate(items_of(response.value))]
+        if all(each is None for each in kept):  # Then it times out as if nobody had decided.
+            fallback = self.request.question.on_timeout
+            kept = None if fallback is None else fallback.value
+        return response.model_copy(update={"value": kept})
 
     async def _all_errors(self, response: Response) -> Sequence[FieldError]:
         """Finds all invalid decisions, even if the user's function stops at the first. Converts them only once."""
         try:
-            decisions: Any = await self._value(response, is_accepted=True)  # A restart must get the same ones.
+            decisions: Any = await self._value(response, is_accepted=True)  # They were made before the deadline.
         except InvalidValue as error:
             return invalid_answer(error.problems).errors
         decided = {str(number) for number, each in enumerate(decisions) if each is not None}
@@ -182,7 +200,20 @@ class WaitableRequest(Generic[T]):
         if not self.answer.needs_workflow and self.answer.initial is None and self.request.question.review is None:
             return await in_thread(self.answer.from_json, value)
         # The user's own validators may block or call Flyte, so they can't run on this loop. It may be Flyte's.
-        return await in_daemon_thread(answer.from_json, value, response.rows)
+        return await in_daemon_thread(answer.from_json, value, await self._rows(response))
+
+    async def _rows(self, response: Response) -> Rows | None:
+        """Where the rows of an answer come from in this process's initial value, rather than in the stored one."""
+        question, answer = self.request.question, self.answer
+        if response.rows and isinstance(answer, ReviewSpec) and (review := question.review):
+            read = partial(self.runtime.service.review_items.items, review, 0, review.count)
+            shown: Any = [item.initial and item.initial.value for item in await self._retry(read, "read the items of")]
+            own: Any = [each and each.json for each in answer.suggestions]
+        elif response.rows and question.initial and answer.initial:
+            shown, own = question.initial.value, answer.initial.json
+        else:
+            return response.rows
+        return await in_thread(renumber_rows, response.rows, response.value, shown, own)
 
     async def _outcome(self, response: Response) -> Outcome[T]:
         return Outcome(
@@ -203,7 +234,7 @@ class WaitableRequest(Generic[T]):
             return await self._retry(read, "read the answer to")
         if response.status != "completed":
             return ()
-        return await in_thread(self.answer.changes, response.value, response.rows)
+        return await in_thread(self.answer.changes, response.value, await self._rows(response))
 
     def show_in_notebook(self) -> None:
         """Shows a card with the question, and updates it when the question is closed."""
