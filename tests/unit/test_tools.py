@@ -6,6 +6,7 @@ import asyncio
 import pkgutil
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from pathlib import Path
@@ -264,6 +265,29 @@ def test_a_failed_call_is_offered_again_with_its_edits(attempt: Attempt) -> None
                 assert '{"amount": "7"}' in bank.refund("A", 900)
     assert bank.paid == [7, 7]
     assert AGAIN in asked[1].prompt
+
+
+@pytest.mark.parametrize("error", [ConnectionError(), hitl.Invalid("Verify the customer first.")])
+@pytest.mark.parametrize("needs_person", [False, True])
+def test_a_call_that_was_repeated_after_its_rule_failed_runs_once(
+    attempt: Attempt, error: Exception, needs_person: bool
+) -> None:
+    errors = [error, error]
+
+    def when(**_: object) -> bool:
+        if errors:
+            raise errors.pop()
+        return needs_person
+
+    bank = Bank(when=when)
+    with answers({"refund": True} if needs_person else {}):
+        for _ in range(2):
+            with attempt():
+                for _ in range(2):
+                    with suppress(ConnectionError):
+                        bank.refund("A", 50)
+                assert bank.refund("A", 50) == "Refund 1"
+    assert bank.paid == [50]
 
 
 def test_only_a_person_can_repeat_a_call_even_if_the_model_insists(attempt: Attempt) -> None:

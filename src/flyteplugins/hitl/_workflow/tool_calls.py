@@ -50,6 +50,7 @@ class ToolCall:
         self.result: Any = None
         self._tool = tool
         self._may_have_run = False
+        self._was_asked = False
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
         self._bound = self._parameters.signature.bind(*args, **kwargs)
@@ -79,8 +80,7 @@ class ToolCall:
         self._bound.arguments.update(self._proposed)
         self._links = await self._retry(self._runtime.service.links)
         key = self._tool.key and await self._apply(self._tool.key)
-        identity = (self._content, self._occurrence) if key is None else key
-        self._id = self._links.call_id(self._digest(self._origin, identity))
+        self._id = await self._numbered_id() if key is None else self._id_of(key)
         try:
             return self._bound if await self._claim() else None
         except Declined as declined:
@@ -93,6 +93,25 @@ class ToolCall:
                 raise
             self.result = declined.detail
             return None
+
+    def _id_of(self, identity: object) -> str:
+        return self._links.call_id(self._digest(self._origin, identity))
+
+    async def _numbered_id(self) -> str:
+        """The ID of this call. If it failed in an earlier attempt and the caller repeated it, that's the repeat's ID.
+
+        Otherwise, a restart would run the tool again, because the call may not fail this time.
+        """
+        number = self._occurrence
+        own = call_id = self._id_of((self._content, number))
+        while await self._has(call_id, "failed") and not await self._has(call_id, "start.0"):
+            number += 1
+            call_id = self._id_of((self._content, number))
+        is_repeated = call_id != own and (await self._has(call_id, "asked") or await self._has(call_id, "start.0"))
+        return call_id if is_repeated else own
+
+    async def _has(self, call_id: str, name: str) -> bool:
+        return await self._read(f"{call_id}/{name}", Record) is not None
 
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
@@ -123,7 +142,13 @@ class ToolCall:
             name = f"{self._id}/start.{number}"
             start = await self._read(name, CallStart)
             if start is None:
-                start = await self._decide(number, earlier)
+                try:
+                    start = await self._decide(number, earlier)
+                except Exception as error:
+                    is_answer = isinstance(error, Declined) and self._was_asked  # A restart gets the same answer.
+                    if not is_answer and not isinstance(error, StoreError):
+                        await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
+                    raise
                 if earlier is not None and await self._load_result():
                     break
                 start, is_own = await self._create(name, start)
@@ -139,7 +164,7 @@ class ToolCall:
         edits: dict[str, Any] = {}
         if decided_by == "person":
             event = await self._ask(number, earlier)
-            request_id = event.request_id
+            request_id, self._was_asked = event.request_id, True
             decided_by, edits = await self._wait(event)
         now = to_stable_json(self._arguments)
         self._changes = {name: value for name, value in now.items() if self._is_edited(name)}
@@ -163,7 +188,7 @@ class ToolCall:
         # NaN is never above a limit, and neither is a sum that contains it.
         may_skip = not self._may_have_run and "NaN" not in strings_in(to_stable_json(self._arguments))
         # Once a person was asked, their answer counts. Otherwise, a restart would run a declined call as “remembered”.
-        if may_skip and await self._read(f"{self._id}/asked", Record) is None:
+        if may_skip and not await self._has(self._id, "asked"):
             if needs_person is not None and not needs_person:  # A forgotten `return` isn't consent.
                 return "rule"
             if self._tool.remember and await self._read(self._remembered_path(), Record) is not None:
