@@ -432,6 +432,41 @@ def test_a_change_behind_the_dialog_is_not_submitted(app: LocalApp, page: Page, 
     watched.faults.clear()
 
 
+def test_unsaved_decisions_reach_the_review_of_the_next_run(app: LocalApp, page: Page, watched: Watched) -> None:
+    first = app.review(texts(3))
+    app.open(page, first)
+    ready(page)
+    app.end_run(first)
+    page.keyboard.press("y")
+    expect(page.locator(".review-saved")).to_have_text("1 not saved")
+    expect(page.locator("#live")).to_contain_text("If its run starts again")
+    second = app.review(texts(3))
+    app.open(page, second)
+    ready(page)
+    assert app.decisions(second) == {0: True}
+    watched.faults.clear()  # The browser logs the 409.
+
+
+def test_one_invalid_decision_does_not_discard_others_from_an_outage(
+    app: LocalApp, page: Page, watched: Watched
+) -> None:
+    request = app.review(INVOICES, Invoice, initial=INVOICES)
+    app.open(page, request)
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    for number, total in enumerate(("1", "2", "3 EUR", "4"), 1):
+        heading(page, number, 4)
+        page.get_by_label("Total").fill(total)
+        page.get_by_role("button", name="Save and continue").click()
+    expect(page.locator(".review-saved")).to_have_text("Offline: 4 on this device")
+    page.unroute("**/review/progress")
+    page.reload()
+    expect(page.locator("#live")).to_contain_text("Item 3 wasn’t saved")
+    all_kept(page)
+    assert {number: each["total"] for number, each in app.decisions(request).items()} == {0: 1, 1: 2, 3: 4}
+    watched.faults.clear()  # The browser logs each error.
+
+
 def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES, is_validated=True)
     save_decisions(app, request, dict(enumerate(INVOICES)))

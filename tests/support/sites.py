@@ -193,6 +193,10 @@ class Asker:
             decided |= {int(item): value for item, value in batch["decided"].items()}
         return decided
 
+    def end_run(self, question: Question) -> None:
+        """Closes a question as Ctrl-C does."""
+        run(self._service.end(run(self._service.request(question.request_id))))
+
     def inbox_key(self, question: Question | None = None) -> str:
         """Returns the key to the inbox of a question's run, or of the whole store."""
         scope = ALL_RUNS if question is None else run(self._service.request(question.request_id)).origin.run_id()

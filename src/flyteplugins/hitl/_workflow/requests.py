@@ -159,7 +159,7 @@ class WaitableRequest(Generic[T]):
     async def _all_errors(self, response: Response) -> Sequence[FieldError]:
         """Finds all invalid decisions, even if the user's function stops at the first. Converts them only once."""
         try:
-            decisions: Any = await self._value(response, is_accepted=True)  # They were made before the deadline.
+            decisions: Any = await self._value(response)
         except InvalidValue as error:
             return invalid_answer(error.problems).errors
         decided = {str(number) for number, each in enumerate(decisions) if each is not None}

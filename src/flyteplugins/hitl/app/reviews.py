@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,7 +33,7 @@ from .._events.reviews import (
 from .._forms.field_type import FormattedValue, FormEntries
 from .._forms.form import Form, first_values
 from .._forms.validation import ROOT, label_from_name, validation_budget
-from .._storage.records import Item, Request, Response
+from .._storage.records import Item, Request, Response, canonical_json, origin_part
 from .._text import truncate
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
@@ -290,6 +291,7 @@ async def review_page(
         return {
             **_decision_variables(request, shown, number, review_state, entries, errors),
             "review": review,
+            "queue": _queue_name(request),
             "decisions": decisions,
             "decided_count": len(review_state.decided),
             "seen": review_state.number,
@@ -304,6 +306,12 @@ async def review_page(
         }
 
     return await render_question(http_request, request, "review.html", variables, status)
+
+
+def _queue_name(request: Request) -> str:
+    """Names a browser's unsaved decisions. Unlike the ID, it stays the same if another run asks the review again."""
+    identity = [origin_part(request.request_id), request.idempotency_key, request.occurrence, request.fingerprint]
+    return hashlib.sha256(canonical_json(identity)).hexdigest()[:26]
 
 
 async def submitted_decisions(

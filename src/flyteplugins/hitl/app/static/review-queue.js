@@ -6,7 +6,7 @@ const LONGEST_PAUSE_MS = 15000;
 
 class ReviewQueue {
   // `on` has callbacks for the results: `kept`, `refused`, `closed`, and `state` with the number of unsaved decisions.
-  constructor(request, token, address, on) {
+  constructor({ request, token, queue }, address, on) {
     this.request = request;
     this.token = token;
     this.address = address;
@@ -17,9 +17,10 @@ class ReviewQueue {
     this.left = [];
     this.failures = 0;
     this.isClosed = false;
+    this.isOver = false;
     this.timer = null;
     this.call = null;
-    this.prefix = `hitl-review:${request}:`;
+    this.prefix = `hitl-review:${queue}:`;
     this.name = this.prefix + ReviewQueue.key();
     this.takeOver();
     // Once another window has copied the waiting batch, it must keep its key, so that the app only saves it once.
@@ -82,19 +83,28 @@ class ReviewQueue {
         return this.tryAgainLater();
       }
       if (reply.status === 429 || reply.status >= 500) return this.tryAgainLater();
-      this.failures = 0;
       const result = await reply.json().catch(() => ({}));
+      if (reply.status === 409 || reply.status === 410) return this.close(result.outcome);
+      this.failures = 0;
       // Only now, because a progress reply that arrived in the meantime may not include this batch.
       const batch = this.sending;
       this.sending = null;
       if (reply.ok) await this.on.kept(result, batch);
-      else if (reply.status === 409 || reply.status === 410) this.close();
-      else this.on.refused(result, batch.changes);
+      else this.refuse(result, batch);
       this.forget(batch);
       this.store();
       this.report();
     }
     return undefined;
+  }
+
+  // Sends the rest of a batch again without the items that the app has rejected.
+  refuse(problem, { key, changes }) {
+    const named = new Set((problem.errors ?? []).map(({ field }) => parseInt(field, 10)));
+    const rest = changes.filter(([number]) => !named.has(number));
+    if (rest.length === changes.length) return this.on.refused(problem, changes);
+    if (rest.length) this.left.unshift({ key: `${key.split("-")[0]}-${rest.length}`, changes: rest });
+    return this.on.refused(problem, changes.filter(([number]) => named.has(number)));
   }
 
   taken() {
@@ -129,10 +139,12 @@ class ReviewQueue {
     this.timer = setTimeout(() => this.flush(), Math.min(1000 * 2 ** (this.failures - 1), LONGEST_PAUSE_MS));
   }
 
-  close() {
+  // If its run has ended, the next run may ask the same review. Then that page takes over the unsaved decisions.
+  close(outcome) {
     this.isClosed = true;
-    this.waiting.clear();
-    this.left = [];
+    this.isOver = outcome?.channel !== "run_ended" && outcome?.status !== "replaced";
+    if (this.isOver) this.forget(this.sending);
+    this.report();
     this.on.closed();
   }
 
@@ -152,6 +164,7 @@ class ReviewQueue {
   }
 
   store() {
+    if (this.isOver) return;
     const batches = [...(this.sending ? [this.sending] : []), ...this.left];
     if (this.waiting.size) batches.push({ key: this.waitingKey, changes: [...this.waiting] });
     try {
@@ -183,7 +196,7 @@ class ReviewQueue {
     try {
       for (const [name, batches] of this.stored) {
         const rest = batches.filter(({ key }) => key !== batch.key);
-        if (this.isClosed || !rest.length) localStorage.removeItem(name);
+        if (this.isOver || !rest.length) localStorage.removeItem(name);
         else if (rest.length < batches.length) localStorage.setItem(name, JSON.stringify(rest));
       }
     } catch {
@@ -192,6 +205,6 @@ class ReviewQueue {
   }
 
   report() {
-    this.on.state(this.pending.size, this.failures > 0);
+    this.on.state(this.pending.size, this.failures > 0, this.isClosed);
   }
 }

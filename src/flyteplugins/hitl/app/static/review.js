@@ -12,7 +12,7 @@ class Review {
     this.wanted = this.number;
     this.seen = 0;
     this.least = 0;
-    this.seenAtStart = Number(document.getElementById("review-submit").elements.seen.value);
+    this.seenAtStart = Number(data.seen);
     this.isChoice = data.kind === "choice";
     this.allowPartial = data.partial === "yes";
     this.address = (what, parameters = {}) => {
@@ -26,10 +26,10 @@ class Review {
     this.body = document.getElementById("review-body");
     this.place = document.getElementById("review-form");
     this.forms = this.isChoice ? null : new ReviewForms(this.place, this.number);
-    this.queue = new ReviewQueue(data.request, data.token, new URL(`${data.base}review/progress`, location.href), {
+    this.queue = new ReviewQueue(data, new URL(`${data.base}review/progress`, location.href), {
       kept: (progress, batch) => this.kept(progress, batch),
       refused: (problem, changes) => this.refused(problem, changes),
-      closed: () => showNotice("This review was closed. Your last decisions aren’t part of it.", linkToOutcome()),
+      closed: () => this.showClosed(),
       state: showSaved,
     });
     this.list = new ReviewList(
@@ -111,12 +111,18 @@ class Review {
     }
     this.isAway = false;
     if (progress.status !== "pending") {
-      showNotice("This review was just closed.", linkToOutcome());
+      this.showClosed();
       return;
     }
     // Replies can arrive out of order. An old one must not show a saved decision as undecided.
     if (progress.decided !== null && progress.seen >= this.least) this.take(progress);
     await this.updateForm();
+  }
+
+  showClosed() {
+    const { isClosed, isOver } = this.queue;
+    const rest = isOver ? "Your last decisions may not be part of it." : "If its run starts again, open the review in this browser to save your last decisions.";
+    showNotice(isClosed ? `This review was closed. ${rest}` : "This review was just closed.", linkToOutcome());
   }
 
   take(progress) {
@@ -379,12 +385,14 @@ class Review {
     this.seen = 0;
     this.refresh();
     if (changes.length !== 1 || changes[0][0] !== this.number) {
-      showNotice(`A decision wasn’t saved: ${problem.detail || "try again."}`);
+      const what = changes.length === 1 ? `Item ${changes[0][0] + 1} wasn’t` : `${changes.length} decisions weren’t`;
+      showNotice(`${what} saved. ${problem.errors?.[0]?.reason ?? problem.detail ?? "Try again."}`);
     }
   }
 
   async submit() {
     await this.queue.flush();
+    if (this.queue.isClosed) return this.showClosed();
     if (!this.queue.isEmpty) return showNotice("Some decisions aren’t saved yet, because the app can’t be reached. Nothing is lost. Submit when the app is back.");
     await this.refresh();
     const { seen } = this; // Nobody sees what changes behind the dialog.
