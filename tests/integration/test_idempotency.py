@@ -13,7 +13,8 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from types import GenericAlias
+from typing import Any, Literal
 
 import httpx
 import pytest
@@ -253,3 +254,20 @@ def test_the_random_name_of_a_flyte_file_does_not_change_a_question(
             Path(file.path).write_bytes(content)
             request_ids.add(ask(show=file).request_id)
     assert len(request_ids) == 1
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        lambda metrics: {"data_type": bool, "show": {"metrics": metrics}},
+        lambda metrics: {"data_type": Literal.__getitem__(tuple(metrics))},
+        lambda metrics: {"data_type": GenericAlias(list, Literal.__getitem__(tuple(metrics)))},
+    ],
+    ids=["show", "choose", "choose_several"],
+)
+def test_the_order_of_a_dict_does_not_make_a_new_question(attempt: Attempt, options: Callable[..., Any]) -> None:
+    def request_id(**metrics: float) -> str:
+        with attempt():
+            return hitl.new_event("publish", **options(metrics)).request_id
+
+    assert request_id(recall=0.7, f1=0.8) == request_id(f1=0.8, recall=0.7) != request_id(f2=0.8, recall=0.7)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import csv
+import hashlib
 import io
 import json
 import math
@@ -23,6 +24,7 @@ from pydantic_core import to_jsonable_python
 
 from .._forms.stable import has_iterator, stable_text, with_sorted_sets
 from .._storage.objects import is_disk_full
+from .._storage.records import SORTED_DIGEST
 from .._text import first_line, short_repr, truncate, type_of
 from ..errors import StoreUnavailable
 from ..show import Audio, Diff, Figure, File, Image, Json, Markdown, Pdf, Table, Text, Video
@@ -135,11 +137,14 @@ def tree(shown: Json, workspace: Workspace) -> Draft:
     value, source = _json_source(shown.value, workspace)
     preview = _TreePreview()
     nodes = preview.node(value, 0)
+    details: dict[str, JsonValue] = {"is_cut": preview.is_cut}
+    if not is_file(shown.value):
+        details[SORTED_DIGEST] = hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
     return Draft(
         kind="json",
         files=(workspace.name_file(replace(source, media_type="application/json"), shown.name),),
         preview=_to_json(nodes),
-        details={"is_cut": preview.is_cut},
+        details=details,
     )
 
 

@@ -22,7 +22,7 @@ from pydantic import (
 )
 from pydantic_core import to_json
 
-from .._core.types import Channel, Status
+from .._core.types import LABELS, Channel, Status
 from ..errors import DamagedRecord, FieldError
 
 RecordT = TypeVar("RecordT", bound="Record")
@@ -151,6 +151,10 @@ class StoredFile(Frozen):
     file_name: NonEmpty
 
 
+SORTED_DIGEST = "sorted_digest"
+"""The detail of a JSON attachment with the hash of its value, whatever the order of its keys."""
+
+
 class Attachment(Frozen):
     """Something shown with a question."""
 
@@ -200,9 +204,20 @@ class Question(Frozen):
     review: Review | None = None
 
     def fingerprint(self) -> str:
-        """A hash of the content. If anything that the person sees changes, so does the hash."""
+        """A hash of the content. If anything that the person sees changes, so does the hash.
+
+        The order of keys and options doesn't count, because Flyte gives each process a dict in another order.
+        """
         # Without defaults, so that a field added by a later version doesn't change the hash of earlier questions.
-        return hashlib.sha256(canonical_json(self.model_dump(mode="json", exclude_defaults=True))).hexdigest()
+        content = self.model_dump(mode="json", exclude_defaults=True)
+        for shown in content.get("show", ()):
+            if SORTED_DIGEST in shown.get("details", ()):
+                del shown["preview"], shown["files"][0]["digest"], shown["details"]["is_cut"]
+        choice = content["answer_schema"].get("items", content["answer_schema"])
+        if isinstance(choice, dict) and "enum" in choice and LABELS not in choice:
+            choice["enum"].sort(key=json.dumps)
+            del content["data_type"]  # It lists the options.
+        return hashlib.sha256(canonical_json(content)).hexdigest()
 
 
 class Item(Frozen):
