@@ -475,6 +475,18 @@ def test_hidden_data_stays_with_its_key_if_a_restart_has_another_order(app: Loca
     }
 
 
+def test_a_kept_secret_is_not_replaced_by_what_a_validator_makes_of_an_empty_field() -> None:
+    def with_prefix(secret: SecretStr) -> SecretStr:
+        return SecretStr("Bearer " + secret.get_secret_value().removeprefix("Bearer "))
+
+    class Server(BaseModel):
+        host: str
+        token: Annotated[SecretStr, AfterValidator(with_prefix)] | None = None
+
+    got = send_edited(Server, Server(host="a", token=SecretStr("old")), {"value.host": "b"})
+    assert got.token == SecretStr("Bearer old")
+
+
 def test_a_secret_can_be_replaced_if_a_validator_salts_it() -> None:
     class Account(BaseModel):
         password: Annotated[

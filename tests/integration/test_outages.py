@@ -148,32 +148,25 @@ async def test_a_404_from_a_gateway_does_not_hide_an_outcome(proxy: FaultProxy) 
     assert await event.status.aio() == "cancelled"
 
 
-async def test_a_file_to_show_is_downloaded_after_an_outage(proxy: FaultProxy, s3_server: RunningStore) -> None:
-    folder = s3_server.fresh()
-    await obstore.put_async(open_store(folder), "costs.csv", b"a,b\n1,2\n")
-    proxy.fail(matching("GET", "costs.csv"), Fault.status(403), times=2)
-
-    event = await hitl.new_event.aio("deploy", data_type=bool, show=hitl.show.Table(File(path=f"{folder}/costs.csv")))
-
-    assert await event.status.aio() == "pending"
-
-
 @pytest.mark.filterwarnings("ignore:Exception ignored in. <function AbstractBufferedFile")  # A bug in obstore.
-async def test_a_file_to_show_is_not_missing_while_the_store_seems_empty(
+async def test_a_file_to_show_is_downloaded_after_an_outage(
     proxy: FaultProxy, s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Both outages are in one test, because Flyte keeps using the first address of a store."""
     folder = s3_server.fresh()
     await obstore.put_async(open_store(folder), "costs.csv", b"a,b\n1,2\n")
-    await hitl.new_event.aio("first", bool)
+    table = hitl.show.Table(File(path=f"{folder}/costs.csv"))
+    proxy.fail(matching("GET", "costs.csv"), Fault.status(403), times=2)
+    first = await hitl.new_event.aio("deploy", data_type=bool, show=table)
+
     shorten(monkeypatch, missing_file=0)
     proxy.fail(matching("GET", "prefix="), Fault.status(200, b"<ListBucketResult/>"), times=1000)
     proxy.fail(matching(), NO_SUCH_KEY, times=1000)
     asyncio.get_running_loop().call_later(2, proxy.clear)
-
-    event = await hitl.new_event.aio("deploy", bool, show=File(path=f"{folder}/costs.csv"))
+    second = await hitl.new_event.aio("release", data_type=bool, show=table)
     gc.collect()  # Otherwise, the warning would fail another test.
 
-    assert await event.status.aio() == "pending"
+    assert [await first.status.aio(), await second.status.aio()] == ["pending"] * 2
 
 
 async def test_slow_tries_do_not_use_up_the_time_to_retry(proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -207,7 +207,8 @@ class ValueEditor:
     def _merge_leaf(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.
         if _is_secret(answer):
-            if answer.get_secret_value() or original is None:
+            # A validator may have filled the empty field, such as with a prefix.
+            if original is None or (answer.get_secret_value() and edits.sent_at(path) != ""):
                 return answer
             return type(answer)(original) if isinstance(original, (str, bytes)) else original
         if edits.edited and format_path(path) in edits.edited:

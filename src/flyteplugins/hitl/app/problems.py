@@ -256,7 +256,7 @@ async def _format_submitted(http_request: HttpRequest, body: FormBody, request: 
 
 def wants_json(http_request: HttpRequest) -> bool:
     """Whether to reply to an error with JSON."""
-    if _JSON_PATH.search(http_request.url.path):
+    if _JSON_PATH.search(http_request.scope["path"]):
         return True
     accepted = http_request.headers.get("accept", "")
     return "json" in accepted and "text/html" not in accepted

@@ -161,7 +161,7 @@ class StaticFiles:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = HttpRequest(scope, receive)
-        version, _, name = request.url.path.rpartition("/static/")[2].rpartition("/")
+        version, _, name = scope["path"].rpartition("/static/")[2].rpartition("/")
         if request.method != "GET":
             raise HTTPException(405, headers={"Allow": "GET"})
         if name not in _CONTENTS or "/" in version:

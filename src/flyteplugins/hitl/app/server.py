@@ -16,7 +16,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -53,6 +53,8 @@ _MAX_HEAD_BYTES = 64 * 1024
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
 
+_UNSENT_BYTES = 128 * 1024
+
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
 
@@ -76,6 +78,9 @@ class Connection(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self.active_at = time.monotonic()
+        with suppress(AttributeError, OSError):  # Not all systems have this option.
+            # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
+            transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)
         self._check = self.loop.call_later(SILENT_SECONDS, self._abort_if_silent)
         if len(self.connections) > max_connections():
             self._make_room()
@@ -121,7 +126,7 @@ class Connection(HttpToolsProtocol):
         is_upgrade, headers = self.parser.should_upgrade(), dict(self.headers)
         if is_upgrade and (b"transfer-encoding" in headers or headers.get(b"content-length", b"").strip(b" \t0")):
             # The parser skips the body, so an upload would be stored empty.
-            self.send_400_response("A request with a body can't have an Upgrade header. Use HTTP/1.1 without it.")
+            self.send_400_response("A request with a body can't have an Upgrade header. Send it without that header.")
             raise ValueError("an upgrade with a body")
         super().on_headers_complete()
         if is_upgrade or self.expect_100_continue:

@@ -14,7 +14,7 @@
   });
   warnWhenLost(
     connection,
-    "The app can’t be reached. Has the script ended? Your answer is saved, and the workflow will get it.",
+    "The app can’t be reached. Has the script ended? Your answer is saved, but only a running workflow can check it.",
   );
   connection.watch(() => {
     looks += 1;

@@ -37,7 +37,7 @@ class Draft {
     const isTyped = "typed" in this.form.dataset || JSON.stringify(entries) !== JSON.stringify(this.blank);
     try {
       if (isTyped) sessionStorage.setItem(this.name, JSON.stringify(entries));
-      else sessionStorage.removeItem(this.name);
+      else if (!this.isRestoring) sessionStorage.removeItem(this.name);
     } catch {
       // Storage is full or turned off, so there is no draft.
     }
@@ -50,7 +50,11 @@ class Draft {
     } catch {
       return;
     }
-    if (!kept || !(this.fill(kept) || await this.fillByApp(kept))) return;
+    if (!kept) return;
+    // If the app can't add the draft's rows right now, the next visit tries again.
+    this.isRestoring = true;
+    if (!(this.fill(kept) || await this.fillByApp(kept))) return;
+    this.isRestoring = false;
     this.notice = document.createElement("p");
     this.notice.className = "notice notice-info";
     this.notice.setAttribute("role", "status");
