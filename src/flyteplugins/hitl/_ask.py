@@ -285,7 +285,7 @@ async def edit(
         ```
     """
     # Imported here to keep `import flyteplugins.hitl` fast.
-    from ._forms.python_types import infer_type
+    from ._forms.python_values import infer_type
 
     try:
         event = await new_event.aio(
@@ -299,7 +299,7 @@ async def edit(
 
 
 def _by_label(options: Any) -> dict[str, Any]:
-    from ._forms.python_types import as_python
+    from ._forms.python_values import as_python
 
     options = as_python(options)
     if hasattr(options, "tolist") and not isinstance(options, type):

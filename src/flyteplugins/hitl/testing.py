@@ -47,7 +47,7 @@ from ._events.waiter import CheckAnswer, Retries
 from ._forms.answer_spec import AnswerSpec, PydanticSpec
 from ._forms.form import Form
 from ._forms.frames import FrameSpec, FrameTable, is_frame_type, table_of
-from ._forms.python_types import as_python
+from ._forms.python_values import as_python
 from ._forms.validation import ROOT
 from ._storage.objects import MemoryBackend
 from ._storage.records import Request, Response

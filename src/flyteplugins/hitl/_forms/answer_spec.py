@@ -20,15 +20,8 @@ from .choices import ChoiceType
 from .editor import UNKNOWN, Edits, ValueEditor, as_in_a_text_area
 from .form import Form, Rows, rows_by_item
 from .naive_datetimes import with_naive_datetimes
-from .python_types import (
-    AnswerSchema,
-    schema_of,
-    tidy_defaults,
-    timeless_validator,
-    to_pydantic_type,
-    type_name,
-    without_gaps,
-)
+from .python_types import AnswerSchema, schema_of, tidy_defaults, timeless_validator, to_pydantic_type, type_name
+from .python_values import without_gaps
 from .validation import (
     LEVEL_BYTES,
     MAX_PROBLEMS,

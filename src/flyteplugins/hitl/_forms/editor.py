@@ -24,11 +24,8 @@ from .._core.types import Change
 from .._text import first_line, short_repr
 from .containers import key_text
 from .form import Rows, matching_rows
-from .python_types import (
-    AnswerSchema,
-    Fields,
-    as_python,
-)
+from .python_types import AnswerSchema, Fields
+from .python_values import as_python
 from .scalars import HIDDEN
 from .stable import in_order, with_sorted_sets
 from .validation import (

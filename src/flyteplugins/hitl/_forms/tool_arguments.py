@@ -26,7 +26,8 @@ from .answer_spec import PydanticSpec, spec_for
 from .choices import ToolCallType
 from .containers import members_of
 from .form import Rows, check_sendable
-from .python_types import as_python, flyte_reference, infer_type, map_arguments, to_pydantic_type
+from .python_types import flyte_reference, map_arguments, to_pydantic_type
+from .python_values import as_python, infer_type
 from .scalars import HIDDEN
 
 _INJECTED = {

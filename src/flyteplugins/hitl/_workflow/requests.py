@@ -37,7 +37,7 @@ from .._forms.containers import items_of, review_schema
 from .._forms.form import Rows, check_sendable, renumber_rows
 from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
 from .._forms.naive_datetimes import with_naive_datetimes
-from .._forms.python_types import as_python, is_missing, without_gaps
+from .._forms.python_values import as_python, is_missing, without_gaps
 from .._forms.stable import with_sorted_sets
 from .._forms.validation import ROOT, InvalidValue
 from .._storage.blobs import Blobs
