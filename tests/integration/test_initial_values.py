@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import enum
+from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import InitVar, dataclass, field
@@ -485,6 +486,17 @@ def test_a_kept_secret_is_not_replaced_by_what_a_validator_makes_of_an_empty_fie
 
     got = send_edited(Server, Server(host="a", token=SecretStr("old")), {"value.host": "b"})
     assert got.token == SecretStr("Bearer old")
+
+
+def test_a_full_deque_does_not_drop_rows() -> None:
+    event = ask(deque[int], deque([1, 2], maxlen=2))
+    answer_with_json(event, [1, 2, 3])
+    assert list(event.wait()) == [1, 2, 3]
+
+
+def test_keys_that_no_answer_could_match_are_refused_when_asking() -> None:
+    with pytest.raises(UnsupportedType, match="IntEnum"):
+        ask(dict[Literal[1, 2], int], {1: 5})
 
 
 def test_a_secret_can_be_replaced_if_a_validator_salts_it() -> None:

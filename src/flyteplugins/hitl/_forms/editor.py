@@ -472,6 +472,8 @@ def _container_like(original: Any, parts: Any) -> Any:
         return type(original)(parts)
     if not hasattr(original, "clear"):
         return dict(parts) if isinstance(original, Mapping) else type(original)(parts)
+    if isinstance(original, deque) and original.maxlen is not None and len(parts) > original.maxlen:
+        return deque(parts)  # Otherwise, it would drop the first rows.
     filled = copy.copy(original)
     filled.clear()
     (filled.extend if hasattr(filled, "extend") else filled.update)(parts)

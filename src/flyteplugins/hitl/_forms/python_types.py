@@ -369,6 +369,8 @@ class AnswerSchema(GenerateJsonSchema):
         for pattern_values in answer.pop("patternProperties", {}).values():
             answer["additionalProperties"] = pattern_values
         answer.pop("propertyNames", None)
+        if keys["type"] == "literal" and any(type(option) in (int, float) for option in keys["expected"]):
+            raise UnsupportedType("Pydantic can't read a `Literal` of numbers as a key. Use `int` or an `IntEnum`.")
         if keys["type"] != "any":
             answer[KEYS] = self.generate_inner(keys)
             if self.resolve_ref_schema(answer[KEYS]).get("type") in ("array", "object"):

@@ -49,6 +49,8 @@ _SHUTDOWN_SECONDS = 8  # For open requests. Kubernetes and Docker kill a process
 SILENT_SECONDS = 15.0
 """A client that sends and reads nothing is disconnected after one or two of these periods."""
 
+_READING_PERIODS = 8  # A proxy may buffer megabytes of a download, and seems silent while a slow client reads them.
+
 _MAX_HEAD_BYTES = 64 * 1024
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
@@ -169,7 +171,7 @@ class Connection(HttpToolsProtocol):
     def _abort_if_silent(self) -> None:
         if not self.is_waiting():
             self.active_at = time.monotonic()
-        elif time.monotonic() - self.active_at >= SILENT_SECONDS:
+        elif time.monotonic() - self.active_at >= SILENT_SECONDS * (_READING_PERIODS if self.flow.write_paused else 1):
             self.transport.abort()
             return
         self._check = self.loop.call_later(SILENT_SECONDS, self._abort_if_silent)
