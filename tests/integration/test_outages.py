@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import gc
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
@@ -148,7 +147,6 @@ async def test_a_404_from_a_gateway_does_not_hide_an_outcome(proxy: FaultProxy) 
     assert await event.status.aio() == "cancelled"
 
 
-@pytest.mark.filterwarnings("ignore:Exception ignored in. <function AbstractBufferedFile")  # A bug in obstore.
 async def test_a_file_to_show_is_downloaded_after_an_outage(
     proxy: FaultProxy, s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -164,7 +162,6 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(
     proxy.fail(matching(), NO_SUCH_KEY, times=1000)
     asyncio.get_running_loop().call_later(2, proxy.clear)
     second = await hitl.new_event.aio("release", data_type=bool, show=table)
-    gc.collect()  # Otherwise, the warning would fail another test.
 
     assert [await first.status.aio(), await second.status.aio()] == ["pending"] * 2
 

@@ -13,6 +13,7 @@ from datetime import date, datetime, timezone
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
+from unittest.mock import ANY
 
 import matplotlib.figure
 import numpy as np
@@ -491,7 +492,11 @@ class TestJson:
         value = {"a": [1, True, None], "b": "ü", "c": {}, "d": 0.5}
         made = draft(value)
 
-        assert (made.kind, made.files[0].file_name, made.details) == ("json", "shown-1.json", {"is_cut": False})
+        assert (made.kind, made.files[0].file_name, made.details) == (
+            "json",
+            "shown-1.json",
+            {"is_cut": False, "sorted_digest": ANY},
+        )
         assert json.loads(file_content(made)) == value
         items = [[None, leaf("int", "1")], [None, leaf("bool", "true")], [None, leaf("null", "null")]]
         assert preview_json(made) == {
@@ -542,7 +547,7 @@ class TestJson:
 
         made = draft(value)
 
-        assert made.details == {"is_cut": True}
+        assert made.details == {"is_cut": True, "sorted_digest": ANY}
         assert made.preview is not None
         assert len(made.preview) <= PREVIEW_BYTES
         assert count(preview_json(made)) <= 2001

@@ -280,14 +280,41 @@ def test_a_call_that_was_repeated_after_its_rule_failed_runs_once(
         return needs_person
 
     bank = Bank(when=when)
-    with answers({"refund": True} if needs_person else {}):
-        for _ in range(2):
-            with attempt():
-                for _ in range(2):
-                    with suppress(ConnectionError):
-                        bank.refund("A", 50)
-                assert bank.refund("A", 50) == "Refund 1"
+    with answers({"refund": in_turn(True, False) if needs_person else False}) as asked:
+        with attempt():
+            for _ in range(2):
+                with suppress(ConnectionError):
+                    bank.refund("A", 50)
+            assert bank.refund("A", 50) == "Refund 1"
+        with attempt():
+            assert bank.refund("A", 50) == "Refund 1"
+            assert "may have run already" in bank.refund("A", 50)
+    assert AGAIN in asked[-1].prompt
     assert bank.paid == [50]
+
+
+def test_a_call_that_was_repeated_after_its_argument_was_rejected_runs_once(attempt: Attempt) -> None:
+    errors, paid = [ValueError("Unknown account.")], []
+
+    def exists(account: str) -> str:
+        if errors:
+            raise errors.pop()
+        return account
+
+    def pay(account: str) -> None:
+        paid.append(account)
+
+    pay.__annotations__["account"] = Annotated[str, AfterValidator(exists)]
+    errors *= 2  # It's validated strictly first.
+    tool = hitl.requires_approval(pay, when=lambda account: False)
+    with answers({}):
+        with attempt():
+            with pytest.raises(InvalidParameter):
+                tool("A")
+            tool("A")
+        with attempt():
+            tool("A")
+    assert paid == ["A"]
 
 
 def test_only_a_person_can_repeat_a_call_even_if_the_model_insists(attempt: Attempt) -> None:

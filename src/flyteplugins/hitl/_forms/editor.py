@@ -205,7 +205,7 @@ class ValueEditor:
         # Forms never show secrets, so an empty field means “unchanged”.
         if _is_secret(answer):
             # A validator may have filled the empty field, such as with a prefix.
-            if original is None or (answer.get_secret_value() and edits.sent_at(path) != ""):
+            if original is None or (answer.get_secret_value() and not (original and edits.sent_at(path) == "")):
                 return answer
             return type(answer)(original) if isinstance(original, (str, bytes)) else original
         if edits.edited and format_path(path) in edits.edited:

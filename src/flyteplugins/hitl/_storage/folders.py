@@ -41,6 +41,9 @@ _MAX_WRITE_BYTES = 16 * 1024 * 1024  # Room for the write after a check: the lar
 _MIN_SHARE_BYTES = 4 * 1024 * 1024
 _MIN_FILE_BYTES = 16 * 1024  # Even empty files take up space: ext4 has one inode for this many bytes.
 
+_creating_folders = threading.Lock()
+"""Keeps other threads out of a folder that root has created, until it has its owner."""
+
 
 class LocalFolder:
     """The root folder of a store.
@@ -217,10 +220,11 @@ def _temporary_name(file: Path) -> Path:
 def _open_new(file: Path, mode: int) -> int:
     # `mkdir(parents=True)` would create the parents with the default mode.
     is_root = os.name == "posix" and os.geteuid() == 0
-    for folder in reversed([parent for parent in file.parents if not parent.exists()]):
-        folder.mkdir(mode=mode, exist_ok=True)
-        if is_root:
-            os.close(_open_for_owner(folder, os.O_RDONLY | os.O_DIRECTORY))
+    with _creating_folders if is_root else contextlib.nullcontext():
+        for folder in reversed([parent for parent in file.parents if not parent.exists()]):
+            folder.mkdir(mode=mode, exist_ok=True)
+            if is_root:
+                os.close(_open_for_owner(folder, os.O_RDONLY | os.O_DIRECTORY))
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
     return (_open_for_owner if is_root else os.open)(file, flags, mode & 0o666)
 

@@ -51,6 +51,7 @@ class ToolCall:
         self._tool = tool
         self._may_have_run = False
         self._was_asked = False
+        self._is_repeat = False
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
         self._bound = self._parameters.signature.bind(*args, **kwargs)
@@ -73,16 +74,15 @@ class ToolCall:
             # The caller's retry takes this call's place. Otherwise, a restart wouldn't find its result.
             self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
             raise
+        finally:
+            if self._is_repeat:  # An agent that replays its recorded steps makes the repeat, too.
+                self._attempt.uncertain_calls.add(self._content)
 
     async def _start(self) -> inspect.BoundArguments | None:
-        for name, value in self._proposed.items():
-            self._proposed[name] = await in_daemon_thread(self._parameters.coerce, name, value)
-        self._bound.arguments.update(self._proposed)
         self._links = await self._retry(self._runtime.service.links)
-        key = self._tool.key and await self._apply(self._tool.key)
-        self._id = await self._numbered_id() if key is None else self._id_of(key)
+        await self._find_number()
         try:
-            return self._bound if await self._claim() else None
+            return self._bound if await self._prepare_and_claim() else None
         except Declined as declined:
             if await self._load_result():
                 return None
@@ -94,21 +94,37 @@ class ToolCall:
             self.result = declined.detail
             return None
 
-    def _id_of(self, identity: object) -> str:
-        return self._links.call_id(self._digest(self._origin, identity))
+    async def _prepare_and_claim(self) -> bool:
+        try:
+            for name, value in self._proposed.items():
+                self._proposed[name] = await in_daemon_thread(self._parameters.coerce, name, value)
+            self._bound.arguments.update(self._proposed)
+            if self._tool.key and (key := await self._apply(self._tool.key)) is not None:
+                self._id = self._id_of(key)
+            return await self._claim()
+        except Exception as error:
+            is_answer = isinstance(error, Declined) and self._was_asked  # A restart gets the same answer.
+            if not is_answer and not isinstance(error, StoreError):
+                await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
+            raise
 
-    async def _numbered_id(self) -> str:
-        """The ID of this call. If it failed in an earlier attempt and the caller repeated it, that's the repeat's ID.
+    async def _find_number(self) -> None:
+        """If this call failed in an earlier attempt and the caller repeated it, continues as that repeat.
 
         Otherwise, a restart would run the tool again, because the call may not fail this time.
         """
-        number = self._occurrence
-        own = call_id = self._id_of((self._content, number))
-        while await self._has(call_id, "failed") and not await self._has(call_id, "start.0"):
-            number += 1
-            call_id = self._id_of((self._content, number))
-        is_repeated = call_id != own and (await self._has(call_id, "asked") or await self._has(call_id, "start.0"))
-        return call_id if is_repeated else own
+        self._id = call_id = self._id_of((self._content, self._occurrence))
+        with contextlib.ExitStack() as unused:
+            while await self._has(call_id, "failed") and not await self._has(call_id, "start.0"):
+                number = self._attempt.count(self._origin.action, self._content)
+                unused.callback(self._attempt.undo_count, number, self._origin.action, self._content)
+                call_id = self._id_of((self._content, number))
+            if call_id != self._id and (await self._has(call_id, "asked") or await self._has(call_id, "start.0")):
+                unused.pop_all()
+                self._id, self._occurrence, self._is_repeat = call_id, number, True
+
+    def _id_of(self, identity: object) -> str:
+        return self._links.call_id(self._digest(self._origin, identity))
 
     async def _has(self, call_id: str, name: str) -> bool:
         return await self._read(f"{call_id}/{name}", Record) is not None
@@ -142,13 +158,7 @@ class ToolCall:
             name = f"{self._id}/start.{number}"
             start = await self._read(name, CallStart)
             if start is None:
-                try:
-                    start = await self._decide(number, earlier)
-                except Exception as error:
-                    is_answer = isinstance(error, Declined) and self._was_asked  # A restart gets the same answer.
-                    if not is_answer and not isinstance(error, StoreError):
-                        await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
-                    raise
+                start = await self._decide(number, earlier)
                 if earlier is not None and await self._load_result():
                     break
                 start, is_own = await self._create(name, start)

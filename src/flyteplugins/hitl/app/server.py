@@ -55,6 +55,7 @@ _MAX_HEAD_BYTES = 64 * 1024
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
 
+_READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. asyncio would read 256 KiB.
 _UNSENT_BYTES = 128 * 1024
 
 _FREE_CHUNKS = 1_000
@@ -73,13 +74,14 @@ class Connection(HttpToolsProtocol):
 
     active_at = 0.0
     _head_bytes = 0
-    _parsed_bytes = 0  # One read may bring a whole head of up to 256 KiB, and reset `_head_bytes`.
+    _parsed_bytes = 0  # One read may bring the end of a long head, and reset `_head_bytes`.
     _head_parts = 0.0
     _chunks_left = 0.0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self.active_at = time.monotonic()
+        transport.max_size = _READ_BYTES  # type: ignore[attr-defined]
         with suppress(AttributeError, OSError):  # Not all systems have this option.
             # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
             transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)

@@ -29,8 +29,8 @@ from ..errors import AccessDenied, HitlError, TooManyRequests
 
 _MAX_NAME_CHARACTERS = 200
 
-_MAX_CONNECTIONS = 128
-"""These need at most about 100 MB together. A proxy in front of the app uses far fewer."""
+_MAX_CONNECTIONS = 256
+"""These need at most about 130 MB together. A proxy in front of the app uses far fewer."""
 
 _MIN_REQUESTS = 6  # What each owner may have, however busy the app is. A browser opens this many connections.
 

@@ -27,7 +27,10 @@ class ReviewForms {
   show(number, item) {
     const isThere = this.isFirst && number === this.number;
     this.isFirst = false;
-    if (isThere) return;
+    if (isThere) {
+      if (item.version === this.version) this.markup = item.form;
+      return;
+    }
     this.leave();
     this.number = number;
     const left = this.left.get(number);
@@ -93,7 +96,7 @@ class ReviewForms {
 
   // The items with unsaved entries.
   typed() {
-    return [...new Set([...this.left.keys(), this.number])].filter((number) => this.isTyped(number)).sort((one, other) => one - other);
+    return [...new Set([...this.left.keys(), this.number])].filter((number) => this.isTyped(number));
   }
 }
 

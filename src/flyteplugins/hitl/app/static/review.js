@@ -21,6 +21,7 @@ class Review {
       return url;
     };
     this.decided = new Map();
+    this.rejected = new Set();
     this.items = new ReviewItems(this.count, (parameters) => this.address("items", parameters), () => this.list.drawSoon());
     this.undoStack = [];
     this.body = document.getElementById("review-body");
@@ -144,6 +145,7 @@ class Review {
   }
 
   note(number, entries) {
+    this.rejected.delete(number);
     if (entries === null) this.decided.delete(number);
     else this.decided.set(number, this.isChoice ? entries[0][1] : summaryOf(entries));
   }
@@ -151,9 +153,10 @@ class Review {
   async show(number, { isQuiet = false, prefix = "" } = {}) {
     if (number < 0 || number >= this.count) return;
     this.wanted = number;
-    if (!this.items.isCurrent(number)) {
-      await this.items.ensure(number).catch(() => {});
-      if (!this.items.has(number)) {
+    if (!this.items.has(number)) {
+      try {
+        await this.items.ensure(number);
+      } catch {
         if (this.wanted === number) this.wanted = this.number;
         showNotice("The item couldn’t be loaded. Try again in a moment.");
         return;
@@ -162,6 +165,7 @@ class Review {
     }
     this.number = number;
     this.draw(true);
+    this.updateForm();
     this.list.show(number);
     this.items.fetchAhead(number);
     clearTimeout(this.addressTimer);
@@ -377,6 +381,7 @@ class Review {
   refused(problem, changes) {
     for (const [number] of changes) {
       this.decided.delete(number);
+      this.rejected.add(number);
       this.forms?.refused(number);
       this.problem = { number, errors: problem.errors || [], detail: problem.detail };
     }
@@ -412,7 +417,7 @@ class Review {
   }
 
   leftOut() {
-    const typed = this.forms ? this.forms.typed() : [];
+    const typed = [...new Set([...(this.forms?.typed() ?? []), ...this.rejected])].sort((one, other) => one - other);
     if (!typed.length) return "";
     const where = typed.length > 5 ? `${typed.length} items` : `item ${typed.map((number) => number + 1).join(", ")}`;
     return ` Your unsaved changes to ${where} won’t be included.`;
@@ -429,7 +434,7 @@ class Review {
   row(number) {
     const title = this.items.get(number)?.title ?? "";
     const text = this.decided.get(number);
-    if (this.forms?.isTyped(number)) return { title, mark: "not saved", isDecided: false };
+    if (this.forms?.isTyped(number) || this.rejected.has(number)) return { title, mark: "not saved", isDecided: false };
     if (text === undefined) return { title, mark: "undecided", isDecided: false };
     return { title, mark: this.isChoice ? this.labelOf(text) : text || "(empty text)", isDecided: true };
   }
