@@ -14,7 +14,7 @@ import pytest
 from flyte.io import File
 from pydantic import BaseModel, SecretStr
 
-from flyteplugins.hitl import Channel, Upload
+from flyteplugins.hitl import Channel, Event, Upload, requires_approval
 from tests.support.cli import COMMAND, cli_environment, hitl, terminal_command
 from tests.support.sites import Asker, Question, local_app
 from tests.support.stores import read_objects
@@ -164,6 +164,34 @@ def test_open_questions_take_precedence_over_closed_ones(local_store: str) -> No
     assert hitl("answer", common, "yes", store=local_store).code == 0
     assert asker.outcome(request) is not None
     assert hitl("answer", common, "yes", store=local_store).code == 3
+
+
+def test_an_idempotency_key_needs_an_id_because_a_name_may_mean_the_next_question(local_store: str) -> None:
+    asker = Asker(local_store)
+    request = asker.ask(name="refund")
+
+    done = hitl("answer", "refund", "yes", "--idempotency-key", "k", store=local_store)
+
+    assert request.request_id in done.errors
+    assert asker.outcome(request) is None
+
+
+def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
+    errors = []
+
+    def answer(event: Event[Any]) -> None:
+        errors.append(hitl("answer", "pay", "yes", store=local_store).errors)
+        hitl("answer", event.request_id, "no", store=local_store)
+
+    def pay(amount: int) -> str:
+        return "Paid"
+
+    requires_approval(pay, timeout_seconds=0.01)(5)
+    assert "declined" in requires_approval(pay, on_asked=answer)(5000)
+    assert "may be new to you" in errors[0]
 
 
 @pytest.mark.parametrize("given", ["zzzz", "../keys"])

@@ -317,6 +317,14 @@ def test_a_call_that_was_repeated_after_its_argument_was_rejected_runs_once(atte
     assert paid == ["A"]
 
 
+def test_an_edit_cannot_change_the_key_of_a_call() -> None:
+    bank = Bank(key=lambda account, **_: account)
+    with answers({"refund": in_turn(rejected(edited(account="B")), edited(amount=7))}) as asked:
+        bank.refund("A", 900)
+    assert "a different call" in asked[0].errors[0].reason
+    assert bank.paid == [7]
+
+
 def test_only_a_person_can_repeat_a_call_even_if_the_model_insists(attempt: Attempt) -> None:
     bank = Bank(when=is_large, on_timeout=True)
     bank.is_down = True

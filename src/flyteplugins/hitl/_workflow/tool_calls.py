@@ -22,7 +22,7 @@ from .._forms.tool_arguments import Parameters, is_edited, strings_in, to_stable
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
-from .._text import invisible_characters
+from .._text import clean_line, invisible_characters
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
 from .requests import create_event, validate_key
 from .runtime import current_runtime
@@ -232,7 +232,7 @@ class ToolCall:
             name=tool.name,
             prompt=prompt,
             show=attachments or None,
-            validate=None if tool.when is None else partial(self._validate, tool.when),
+            validate=self._validate if tool.when or tool.key else None,
             on_timeout={"approved": options["on_timeout"] is True and not self._may_have_run},
             idempotency_key=self._links.call_id(f"{self._id} {self._content} {number}"),
         )
@@ -264,9 +264,16 @@ class ToolCall:
     def _is_edited(self, name: str) -> bool:
         return is_edited(self._proposed[name], self._bound.arguments[name])
 
-    async def _validate(self, when: Callable[..., object], answer: Mapping[str, Any]) -> None:
+    async def _validate(self, answer: Mapping[str, Any]) -> None:
+        when, key = self._tool.when, self._tool.key
+        if not answer["approved"]:
+            return
+        # The result would be recorded for the wrong call, so the edited one could run twice.
+        edits = {name: value for name, value in answer["arguments"].items() if is_edited(self._arguments[name], value)}
+        if key and edits and self._digest(await self._apply(key, edits)) != self._digest(await self._apply(key)):
+            raise Invalid("These changes would make it a different call. Decline it, and tell the agent what to do.")
         try:
-            if answer["approved"]:
+            if when:
                 await self._apply(when, answer["arguments"])
         except Invalid as error:
             fields = ((each.field.replace(f"{ROOT}.", f"{ROOT}.arguments.", 1), each.reason) for each in error.errors)
@@ -291,7 +298,9 @@ class ToolCall:
 
     def _declined_error(self, why: str, reason: str) -> Declined:
         what = "may have run already, and wasn't run again" if self._may_have_run else "wasn't run"
-        return Declined(f"`{self._tool.name}` {what}. {why}" + (f" Reason: {reason}" if reason else ""), reason)
+        return Declined(
+            f"`{self._tool.name}` {what}. {why}" + (f" Reason: {clean_line(reason)}" if reason else ""), reason
+        )
 
     @property
     def _arguments(self) -> dict[str, Any]:

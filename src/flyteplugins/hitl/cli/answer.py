@@ -26,7 +26,7 @@ from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
 from .._storage.records import Request, Response
 from .._text import clean_line
 from .._workflow.terminal import has_numbers, key_of, parse_text, quote_call, short_answer, why_not_shown
-from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed
+from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed, StoreUnavailable
 from .questions import check_as_json, describe_outcome, find_request, format_local, outcome_as_json, request_id_argument
 from .session import Output, Session, command
 
@@ -86,6 +86,8 @@ async def answer(
     if text == "-":
         text = sys.stdin.read().removesuffix("\n")
     request = await find_request(session, request_id, to_close=True)
+    if text is not None and request_id == request.question.name:
+        await _check_name(session, request, idempotency_key)
     submission = Submission(
         value=None,
         channel=Channel.CLI,
@@ -104,6 +106,31 @@ async def answer(
         return await _send(session, request, submission, wait=wait)
     except RequestClosed as error:
         _fail_closed(session, request, error)
+    except StoreUnavailable as error:
+        advice = f"Your answer may have arrived. If you send it again, use the ID {request.request_id}."
+        raise StoreUnavailable(f"{error.detail} {advice}") from None
+
+
+async def _check_name(session: Session, request: Request, idempotency_key: str | None) -> None:
+    """Rejects a name that may mean another question by now than the one that its sender has seen."""
+    if idempotency_key is not None:
+        raise InvalidParameter(
+            f"With --idempotency-key, use the ID {request.request_id}. A name may mean the next question when you send "
+            "the answer again."
+        )
+    if Form(request.question.answer_schema).kind == "tool_call":
+        calls = [
+            each
+            for each in await session.service.requests_of(request.origin)
+            if each.question.name == request.question.name
+        ]
+        before = [each for each in calls if each.request_id != request.request_id][-1:]
+        outcomes = [await session.service.response(each) for each in before]
+        if any(outcome is not None and outcome.channel is not Channel.CLI for outcome in outcomes):
+            raise InvalidParameter(
+                f"An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
+                f"`flyte hitl show {request.request_id}`, and answer with that ID."
+            )
 
 
 @command("cancel", "flyte hitl cancel deploy_model --reason 'Not needed anymore'")
