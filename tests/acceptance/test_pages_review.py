@@ -439,7 +439,7 @@ def test_unsaved_decisions_reach_the_review_of_the_next_run(app: LocalApp, page:
     app.end_run(first)
     page.keyboard.press("y")
     expect(page.locator(".review-saved")).to_have_text("1 not saved")
-    expect(page.locator("#live")).to_contain_text("If its run starts again")
+    expect(page.locator("#live")).to_contain_text("If it’s asked again")
     second = app.review(texts(3))
     app.open(page, second)
     ready(page)
@@ -465,6 +465,21 @@ def test_one_invalid_decision_does_not_discard_others_from_an_outage(
     all_kept(page)
     assert {number: each["total"] for number, each in app.decisions(request).items()} == {0: 1, 1: 2, 3: 4}
     watched.faults.clear()  # The browser logs each error.
+
+
+def test_the_dialog_names_decisions_that_others_have_changed(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(2))
+    app.open(page, request)
+    ready(page)
+    for key in "yn":
+        page.keyboard.press(key)
+    all_kept(page)
+    page.locator("#review-send").click()
+    expect(page.get_by_role("dialog")).not_to_contain_text("Someone else")
+    confirm(page, "Cancel")
+    save_decisions(app, request, {1: True})
+    page.locator("#review-send").click()
+    expect(page.get_by_role("dialog")).to_contain_text("Someone else has changed the decision on item 2.")
 
 
 def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> None:

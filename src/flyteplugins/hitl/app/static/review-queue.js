@@ -17,7 +17,7 @@ class ReviewQueue {
     this.left = [];
     this.failures = 0;
     this.isClosed = false;
-    this.isOver = false;
+    this.isFinal = false;
     this.timer = null;
     this.call = null;
     this.prefix = `hitl-review:${queue}:`;
@@ -90,7 +90,7 @@ class ReviewQueue {
       const batch = this.sending;
       this.sending = null;
       if (reply.ok) await this.on.kept(result, batch);
-      else this.refuse(result, batch);
+      else this.retryRest(result, batch);
       this.forget(batch);
       this.store();
       this.report();
@@ -99,7 +99,7 @@ class ReviewQueue {
   }
 
   // Sends the rest of a batch again without the items that the app has rejected.
-  refuse(problem, { key, changes }) {
+  retryRest(problem, { key, changes }) {
     const named = new Set((problem.errors ?? []).map(({ field }) => parseInt(field, 10)));
     const rest = changes.filter(([number]) => !named.has(number));
     if (rest.length === changes.length) return this.on.refused(problem, changes);
@@ -142,8 +142,8 @@ class ReviewQueue {
   // If its run has ended, the next run may ask the same review. Then that page takes over the unsaved decisions.
   close(outcome) {
     this.isClosed = true;
-    this.isOver = outcome?.channel !== "run_ended" && outcome?.status !== "replaced";
-    if (this.isOver) this.forget(this.sending);
+    this.isFinal = outcome?.channel !== "run_ended" && outcome?.status !== "replaced";
+    if (this.isFinal) this.forget(this.sending);
     this.report();
     this.on.closed();
   }
@@ -164,7 +164,7 @@ class ReviewQueue {
   }
 
   store() {
-    if (this.isOver) return;
+    if (this.isFinal) return;
     const batches = [...(this.sending ? [this.sending] : []), ...this.left];
     if (this.waiting.size) batches.push({ key: this.waitingKey, changes: [...this.waiting] });
     try {
@@ -196,7 +196,7 @@ class ReviewQueue {
     try {
       for (const [name, batches] of this.stored) {
         const rest = batches.filter(({ key }) => key !== batch.key);
-        if (this.isOver || !rest.length) localStorage.removeItem(name);
+        if (this.isFinal || !rest.length) localStorage.removeItem(name);
         else if (rest.length < batches.length) localStorage.setItem(name, JSON.stringify(rest));
       }
     } catch {

@@ -22,6 +22,10 @@ class Review {
     };
     this.decided = new Map();
     this.rejected = new Set();
+    // What others did since the page was opened: the decisions that they changed, and how much of the log is theirs.
+    this.changedByOthers = new Set();
+    this.ownEntries = 0;
+    this.withOwnSummary = new Set();
     this.items = new ReviewItems(this.count, (parameters) => this.address("items", parameters), () => this.list.drawSoon());
     this.undoStack = [];
     this.body = document.getElementById("review-body");
@@ -121,15 +125,20 @@ class Review {
   }
 
   showClosed() {
-    const { isClosed, isOver } = this.queue;
-    const rest = isOver ? "Your last decisions may not be part of it." : "If its run starts again, open the review in this browser to save your last decisions.";
+    const { isClosed, isFinal } = this.queue;
+    const rest = isFinal ? "Your last decisions may not be part of it." : "If it’s asked again, open it in this browser to save your last decisions.";
     showNotice(isClosed ? `This review was closed. ${rest}` : "This review was just closed.", linkToOutcome());
   }
 
   take(progress) {
     if (this.forms && progress.seen !== this.seenAtStart) this.items.expire();
+    const before = this.decided;
     this.seen = this.least = progress.seen;
     this.decided = new Map(Object.entries(progress.decided).map(([number, text]) => [Number(number), text]));
+    for (const [number, text] of before) {
+      if (text !== this.decided.get(number) && !this.withOwnSummary.has(number)) this.changedByOthers.add(number);
+    }
+    this.withOwnSummary.clear();
     for (const [number, entries] of this.queue.pending) this.note(number, entries);
     this.relist();
     this.draw();
@@ -146,6 +155,8 @@ class Review {
 
   note(number, entries) {
     this.rejected.delete(number);
+    this.changedByOthers.delete(number);
+    if (!this.isChoice) this.withOwnSummary.add(number); // The app words it differently.
     if (entries === null) this.decided.delete(number);
     else this.decided.set(number, this.isChoice ? entries[0][1] : summaryOf(entries));
   }
@@ -370,6 +381,7 @@ class Review {
       }
       setTimeout(() => this.updateForm()); // Later, because the page usually goes on to another item.
     }
+    this.ownEntries += 1;
     this.least = Math.max(this.least, progress.seen || 0);
     // If the app had this batch already, someone may have corrected it since. So load all decisions.
     if (mayBeSaved) this.seen = 0;
@@ -400,7 +412,7 @@ class Review {
     if (this.queue.isClosed) return this.showClosed();
     if (!this.queue.isEmpty) return showNotice("Some decisions aren’t saved yet, because the app can’t be reached. Nothing is lost. Submit when the app is back.");
     await this.refresh();
-    const { seen } = this; // Nobody sees what changes behind the dialog.
+    const { seen } = this; // Later changes are hidden by the dialog, so the app must reject them.
     const left = this.count - this.decided.size;
     if (left && !this.allowPartial) {
       const next = this.nextUndecided(this.number);
@@ -408,7 +420,7 @@ class Review {
       return next === null ? undefined : this.show(next);
     }
     const what = left ? `${this.decided.size.toLocaleString("en")} decisions, with ${left.toLocaleString("en")} items undecided` : `all ${this.count.toLocaleString("en")} decisions`;
-    if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}`, "Submit"))) return undefined;
+    if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}${this.byOthers()}`, "Submit"))) return undefined;
     if (!(await connection.check().catch(() => null))) return undefined;
     const form = document.getElementById("review-submit");
     form.elements.seen.value = seen;
@@ -417,10 +429,13 @@ class Review {
   }
 
   leftOut() {
-    const typed = [...new Set([...(this.forms?.typed() ?? []), ...this.rejected])].sort((one, other) => one - other);
-    if (!typed.length) return "";
-    const where = typed.length > 5 ? `${typed.length} items` : `item ${typed.map((number) => number + 1).join(", ")}`;
-    return ` Your unsaved changes to ${where} won’t be included.`;
+    const typed = new Set([...(this.forms?.typed() ?? []), ...this.rejected]);
+    return typed.size ? ` Your unsaved changes to ${nameItems(typed)} won’t be included.` : "";
+  }
+
+  byOthers() {
+    if (this.changedByOthers.size) return ` Someone else has changed the decision on ${nameItems(this.changedByOthers)}.`;
+    return this.seen > this.seenAtStart + this.ownEntries ? " Someone else has saved decisions since you opened this page." : "";
   }
 
   jump(input) {
@@ -449,6 +464,11 @@ class Review {
   relistIfFiltered() {
     if (document.getElementById("review-only").checked) this.relist();
   }
+}
+
+function nameItems(numbers) {
+  if (numbers.size > 5) return `${numbers.size} items`;
+  return `item ${[...numbers].sort((one, other) => one - other).map((number) => number + 1).join(", ")}`;
 }
 
 function withdrawal() {
