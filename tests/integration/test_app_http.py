@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from urllib.parse import urljoin
 
 import httpx
@@ -10,7 +11,7 @@ import pytest
 
 from tests.support.pages import check_security_headers, parse_page, parse_problem
 from tests.support.proxies import prefix_proxy
-from tests.support.sites import UNKNOWN_ID, Site, one_reply_per_status
+from tests.support.sites import UNKNOWN_ID, Site, local_app, one_reply_per_status
 
 
 @pytest.mark.parametrize(
@@ -144,3 +145,10 @@ def test_scripts_only_import_files_of_their_own_version(site: Site, version: str
     for address in imported:
         assert re.fullmatch(r"\./table-[a-z]+\.js", address)
         assert site.client.get(f"/static/{version}/{address[2:]}").status_code == 200
+
+
+def test_a_script_does_not_use_static_files_that_browsers_have_cached_before(site: Site, tmp_path: Path) -> None:
+    """Another user may have put them there, after an earlier script on the same port had ended."""
+    with local_app(str(tmp_path)) as app:
+        pages = [httpx.get(address, timeout=60).text for address in (app.endpoint, site.url)]
+    assert len({re.findall(r"static/(\w+)/app.js", page)[0] for page in pages}) == 2

@@ -118,7 +118,7 @@ def test_names_can_have_accents(signed_in_site: Site) -> None:
 @pytest.mark.parametrize(
     ("sender", "is_accepted"), [("same-origin", True), ("same-site", False), ("cross-site", False)]
 )
-def test_another_site_cannot_answer_in_the_name_of_its_visitor(
+def test_another_site_cannot_answer_on_behalf_of_a_reviewer(
     signed_in_site: Site, path: str, sender: str, is_accepted: bool
 ) -> None:
     link = signed_in_site.ask()

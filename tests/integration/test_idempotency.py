@@ -271,3 +271,14 @@ def test_the_order_of_a_dict_does_not_make_a_new_question(attempt: Attempt, opti
             return hitl.new_event("publish", **options(metrics)).request_id
 
     assert request_id(recall=0.7, f1=0.8) == request_id(f1=0.8, recall=0.7) != request_id(f2=0.8, recall=0.7)
+
+
+@pytest.mark.parametrize(("manager", "leads_on"), [("ana", True), ("bob", False)])
+def test_a_link_does_not_lead_to_a_question_for_someone_else(attempt: Attempt, manager: str, leads_on: bool) -> None:
+    with attempt():
+        old = ask("Raise Carl's salary?", notify="json://127.0.0.1:1/ana")
+    with attempt():
+        new = ask("Raise Dora's salary?", notify=f"json://127.0.0.1:1/{manager}")
+
+    assert (new.request_id in httpx.get(old.form_url, timeout=60).text) == leads_on
+    new.cancel()

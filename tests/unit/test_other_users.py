@@ -7,6 +7,7 @@ import os
 import socket
 import sys
 import webbrowser
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import httpx
@@ -14,6 +15,7 @@ import pytest
 
 from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
 from flyteplugins.hitl.app import embedded
+from tests.support.sites import local_app
 from tests.support.stub_servers import endless_server
 
 
@@ -57,3 +59,19 @@ def test_the_table_of_all_sockets_also_tells_them_apart(monkeypatch: pytest.Monk
         assert embedded._is_own_connection(client.getsockname(), listener.getsockname())
         give_to_stranger(client, monkeypatch)
         assert not embedded._is_own_connection(client.getsockname(), listener.getsockname())
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the owners of connections.")
+def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with local_app(str(tmp_path)) as app:
+        app.stop()
+        port = app.port
+        with embedded.listen(port) as listener, socket.create_connection((embedded.LOOPBACK, port)):
+            kept, _ = listener.accept()
+            listener.close()
+            with kept:
+                give_to_stranger(kept, monkeypatch)
+                app.restart()
+        assert app.port != port

@@ -88,7 +88,7 @@ async def _store_attachment(thing: object, number: int, blobs: Blobs, retry: Ret
         try:
             return await _convert(thing, number)
         except StoreUnavailable:
-            await blobs.store.check_up()  # The file may only seem to be missing, like everything else on its server.
+            await blobs.store.require_up()  # The file may only seem to be missing, like everything else on its server.
             raise
 
     # Each step has its own retries. A plot may look different if it's drawn again, which would change the question.

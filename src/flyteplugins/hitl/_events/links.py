@@ -8,6 +8,7 @@ import hmac
 import json
 import secrets
 import shlex
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode
@@ -121,6 +122,11 @@ class Links:
     def call_id(self, identity: str) -> str:
         """The ID of a tool call. Without the key, it reveals nothing about the arguments."""
         return self._derive("call-id", identity.encode(), _CAPABILITY_BYTES)
+
+    def recipients_id(self, addresses: Iterable[str]) -> str:
+        """Identifies the people who are notified, without revealing their addresses. Empty if there are none."""
+        content = "\n".join(sorted(addresses)).encode()
+        return self._derive("recipients", content, 16) if content else ""
 
     def response_path(self, request_id: str) -> str:
         """Where the outcome of a request is stored. The last part can't be guessed."""

@@ -7,7 +7,7 @@ import contextlib
 import itertools
 import logging
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Literal
@@ -119,6 +119,7 @@ class Service:
         idempotency_key: str | None = None,
         timeout_seconds: float | None,
         fingerprint: str | None = None,
+        addresses: Sequence[str] = (),
         earlier: RequestHistory | None = None,
         before_storing: Callable[[Request], None] = lambda request: None,
     ) -> tuple[Request, Response | None]:
@@ -129,6 +130,7 @@ class Service:
             occurrence: The same, but counts only events with this content.
             idempotency_key: The caller's own key, which replaces both counts.
             timeout_seconds: The time to answer; `None` for no limit. It has no effect if the question was asked before.
+            addresses: Who is notified.
             earlier: The requests that the attempt knows about; `None` if this is its first.
             before_storing: Called with each request that may stay open if this call fails or is canceled.
         """
@@ -165,6 +167,7 @@ class Service:
                 created_at=now,
                 deadline=None if timeout_seconds is None else now + timedelta(seconds=timeout_seconds),
                 process=process,
+                recipients=links.recipients_id(addresses),
                 response_path=links.response_path(request_id),
             )
             if abandoned is not None and question.review is not None and not known.was_asked(request_id):
@@ -479,10 +482,13 @@ class Service:
 
 
 async def successor_of(service: Service, request: Request) -> str | None:
-    """The ID of the last request in the chain that replaced a closed one, or `None`."""
+    """The ID of the last request in the chain that replaced a closed one, or `None`.
+
+    The chain ends where a question was sent to other people, because a link gives access to its successor.
+    """
     chain = [request.request_id]
     current = await _direct_successor(service, request)
-    while current is not None and current.request_id not in chain:
+    while current is not None and current.request_id not in chain and current.recipients == request.recipients:
         chain.append(current.request_id)
         current = await _direct_successor(service, current)
     return chain[-1] if len(chain) > 1 else None

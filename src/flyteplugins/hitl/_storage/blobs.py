@@ -138,7 +138,7 @@ class LargeObjects:
 
     async def _missing_error(self, path: str, error: FileNotFoundError) -> DamagedRecord:
         await self._backend.check_missing(path, error)
-        await self._store.check_up()
+        await self._store.require_up()
         return DamagedRecord(
             f"{self._backend.display_path(path)} is missing. A person or a lifecycle rule may have deleted it. Restore "
             "it, or ask again."

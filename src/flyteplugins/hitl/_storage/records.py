@@ -190,7 +190,7 @@ class Review(Frozen):
 
 
 class Question(Frozen):
-    """Everything that is asked and shown. The fingerprint covers every field."""
+    """Everything that is asked and shown."""
 
     name: NonEmpty
     prompt: str
@@ -300,6 +300,7 @@ class Request(RequestRecord):
     created_at: UtcDatetime
     deadline: UtcDatetime | None
     process: str | None = None
+    recipients: str = ""
     response_path: NonEmpty = Field(repr=False)
 
     def belongs_at(self, path: str) -> bool:

@@ -192,8 +192,8 @@ class Store:
             shown = self.backend.display_path(path)
             raise StoreUnavailable(f"The store sent something else instead of {shown}. Check that its server is up.")
 
-    async def check_up(self) -> None:
-        """Raises `StoreUnavailable` if an object that every store has can't be read. Call it before blaming another.
+    async def require_up(self) -> None:
+        """Raises `StoreUnavailable` if an object that every store has can't be read.
 
         A restarting server may report every object as missing. `Backend.check_missing` only catches a gateway's 404.
         """
@@ -210,7 +210,7 @@ class Store:
         """Reads a record that should exist. If it's missing, this makes sure that the store is up."""
         if (record := await self.read(path, kind)) is not None:
             return record
-        await self.check_up()
+        await self.require_up()
         return await self.read(path, kind)
 
     async def sizes(self, folder: str) -> dict[str, int]:

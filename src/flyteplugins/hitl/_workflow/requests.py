@@ -366,6 +366,7 @@ async def create_event(
             idempotency_key=key,
             timeout_seconds=timeout,
             fingerprint=fingerprint,
+            addresses=[each.url or each.missing for each in addresses],
             earlier=earlier,
             before_storing=maybe_stored.append,
         )

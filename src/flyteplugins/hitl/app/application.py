@@ -174,7 +174,7 @@ class BufferingMiddleware:
                     # The reply must end with its last byte, because the client may send its next request right away.
                     await send({**message, "body": piece, "more_body": streamed != length})
             elif 0 < streamed == length:
-                pass
+                pass  # The reply has ended already.
             elif len(body) <= _PIECE_BYTES:
                 held.append(message)
             elif (long_body := await self._keep(connection, body)) is None:

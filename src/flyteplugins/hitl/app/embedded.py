@@ -14,6 +14,7 @@ import struct
 import sys
 import threading
 import webbrowser
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -41,6 +42,10 @@ class EmbeddedApp:
         self._service = service
         self._settings = settings
         self._listener = listen(preferred_port)
+        if preferred_port and _has_foreign_connections(preferred_port):
+            # Another user took the port in the meantime, and browsers would send requests over those connections.
+            self._listener.close()
+            self._listener = listen(None)
         self.port: int = self._listener.getsockname()[1]
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
@@ -138,14 +143,25 @@ def _is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool
     source, target = (
         f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X}" for host, port in (client, server)
     )
+    for local, remote, user in _connections():
+        if local.endswith(source) and remote.endswith(target):
+            # Root can read everything anyway, and forwards the browser's connections on WSL.
+            return user in (0, os.getuid())
+    return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
+
+
+def _has_foreign_connections(port: int) -> bool:
+    return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, _, user in _connections())
+
+
+def _connections() -> Iterator[tuple[str, str, int]]:
+    """Yields both ends and the user of each open connection on Linux."""
     for table in ("tcp", "tcp6"):
         with suppress(OSError):
             for line in Path("/proc/net", table).read_text().splitlines()[1:]:
                 _, local, remote, state, _, _, _, user, *_ = line.split()
-                if local.endswith(source) and remote.endswith(target):
-                    # Root can read everything anyway, and forwards the browser's connections on WSL.
-                    return int(state, 16) == _ESTABLISHED and int(user) in (0, os.getuid())
-    return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
+                if int(state, 16) == _ESTABLISHED:
+                    yield local, remote, int(user)
 
 
 def _has_screen() -> bool:

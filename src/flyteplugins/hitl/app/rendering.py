@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+import secrets
 from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
@@ -61,9 +62,9 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
     _characters.set(0)
     return _environment.get_template(template).render(
         base=base_of(connection) if base is None else base,
-        static_version=STATIC_VERSION,
+        static_version=_static_version(connection),
         proof_key_of_app=lambda token: proof_key_of_app(token, connection),
-        port_of_script=lambda: connection.scope["server"][1] if state_of(connection).is_embedded else "",
+        script_port=lambda: connection.scope["server"][1] if state_of(connection).is_embedded else "",
         current_time=lambda: state_of(connection).service.clock.now().isoformat(),
         **variables,
     )
@@ -150,6 +151,15 @@ _CONTENTS = {
 STATIC_VERSION = hashlib.sha256(b"".join(_CONTENTS[name] for name in sorted(_CONTENTS))).hexdigest()[:12]
 
 
+_PROCESS_VERSION = secrets.token_hex(6)
+
+
+def _static_version(connection: HTTPConnection) -> str:
+    # After a script has ended, another user on its port could put a script into the browser's cache for later pages.
+    app = connection.scope.get("app")
+    return _PROCESS_VERSION if app and app.state.hitl.is_embedded else STATIC_VERSION
+
+
 class StaticFiles:
     """Serves style sheets, scripts and the icon from memory.
 
@@ -167,7 +177,7 @@ class StaticFiles:
         if name not in _CONTENTS or "/" in version:
             raise HTTPException(404)
         # During a deployment, a page of the new version may ask the old app. Browsers mustn't keep that reply.
-        is_current = version == STATIC_VERSION
+        is_current = version == _static_version(request)
         response = HttpResponse(
             _CONTENTS[name],
             media_type=_MEDIA_TYPES[name[name.rindex(".") :]],

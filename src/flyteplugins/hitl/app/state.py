@@ -183,7 +183,7 @@ def responder_of(connection: HTTPConnection) -> str:
             "the app's public address. If that doesn't help, ask its operator to check FLYTE_HITL_IDENTITY_HEADER."
         )
     if connection.scope["method"] == "POST" and connection.headers.get("sec-fetch-site") in ("same-site", "cross-site"):
-        # The browser adds the proxy's cookie, so anyone with the link could answer in the name of a visitor.
+        # The browser adds the proxy's cookie, so anyone with the link could answer on a reviewer's behalf.
         raise AccessDenied("Another website sent this request. Open the question's link, and answer there.")
     name = names[0]
     with suppress(UnicodeError):
