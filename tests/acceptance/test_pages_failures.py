@@ -66,3 +66,18 @@ def test_send_again_after_an_outage_of_the_store(browser: Browser, proxy: FaultP
         expect(accepted(page)).to_be_visible()
         assert app.value(request) == text
         assert watched.sent("POST", "/submit") == 2
+
+
+def test_the_page_still_says_that_an_answer_was_not_sent_when_the_app_is_back(app: LocalApp, browser: Browser) -> None:
+    with browser.new_context() as context:
+        page = context.new_page()
+        app.open(page, app.ask())
+        app.stop()
+        page.get_by_role("button", name="Approve").click()
+        expect(page.locator("#live")).to_contain_text("wasn’t sent")
+        page.evaluate("connection.recheck()")
+        app.restart()
+        page.evaluate("connection.recheck()")
+        expect(page.locator("#live")).to_contain_text("wasn’t sent")
+        page.get_by_role("button", name="Send again").click()
+        expect(accepted(page)).to_be_visible()

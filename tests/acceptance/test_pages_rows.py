@@ -162,3 +162,20 @@ def test_rows_in_a_review(app: LocalApp, page: Page) -> None:
     expect(page.locator("#review-decided")).to_have_text("1")
     expect(page.locator(".review-saved")).to_have_text("All saved")
     assert app.decisions(request) == {0: [4, 5]}
+
+
+@pytest.mark.parametrize("button", ["Add stop", "Remove stop 2"])
+def test_an_answer_that_waits_for_a_row_is_not_sent_with_other_values(app: LocalApp, page: Page, button: str) -> None:
+    request = app.ask(Tour, initial=TOUR)
+    app.open(page, request)
+    held = hold(page, EDITS)
+    press(page, button)
+    wait_until_held(page, held, 1)
+    send(page)
+    expect(page.locator("#live")).to_contain_text("Sending your answer")
+    if button != "Add stop":
+        page.get_by_label("Day").fill("1")
+    let_go(page, held)
+
+    expect(page.locator("#live")).to_contain_text("the form has changed")
+    assert app.is_open(request)

@@ -107,3 +107,12 @@ def test_a_new_secret_must_be_entered_again_after_an_outage(broken: FaultySite) 
     typed, kept = (broken.site.client.post("/submit", data=form.fields | {"value": text}) for text in ("new", ""))
     assert re.search(r'type="password"[^>]* required', typed.text)
     assert 'type="password"' not in kept.text
+
+
+def test_a_page_gets_its_proof_while_the_store_hangs(broken: FaultySite) -> None:
+    link = broken.site.ask()
+    [address] = re.findall(r'data-state="\.\.(.*?)"', broken.site.client.get(link.form_url).text)
+    broken.proxy.fail(matching(), Fault.delay(8))
+    state = broken.site.client.get(address).json()
+    assert state["proof"]
+    assert not state["status"]

@@ -302,6 +302,14 @@ async def test_a_question_is_found_even_if_the_store_says_that_it_is_missing(pro
     assert (await asyncio.to_thread(httpx.get, event.form_url, timeout=60)).status_code == 200
 
 
+async def test_an_answer_is_validated_even_if_one_server_says_that_it_is_missing(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("pay", int, validate=lambda amount: None)
+    await answer(event, 200)
+    proxy.fail(matching("GET", f"{event.request_id[10:]}/"), NO_SUCH_KEY, times=3)
+
+    assert await event.wait.aio() == 200
+
+
 async def test_an_accepted_answer_arrives_even_if_the_store_says_that_its_verdict_is_missing(proxy: FaultProxy) -> None:
     def accept(number: int) -> None:
         proxy.fail(matching("GET", "/verdicts/"), NO_SUCH_KEY)

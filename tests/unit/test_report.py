@@ -219,3 +219,11 @@ async def test_no_links_if_another_user_can_redirect_the_report(service: Service
     with entered(task_context(shared / "link")):
         await show_in_report(link, None)
         assert link.token not in tab()
+
+
+@pytest.mark.asyncio
+async def test_a_long_answer_is_shortened(service: Service, in_task: Path) -> None:
+    link = await link_to(service, question(list[str]))
+    await show_in_report(link, await answer_request(service, link.request, ["x" * 100] * 1_000))
+
+    assert 5_000 < (await asyncio.to_thread(in_task.read_text)).count("x") < 20_000

@@ -20,6 +20,7 @@ from .._core.types import Channel
 from .._forms.field_type import FormEntries
 from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue, ValidationProblem, format_path, label_from_name, too_long
+from .._storage.objects import RETRY_PAUSES
 from .._storage.records import (
     Heartbeat,
     PendingAnswer,
@@ -306,6 +307,8 @@ class PendingAnswers:
         length = await self._answers.length()
         recent = range(length)[-_MAX_RESENDS:]
         entries = [entry for entry in await asyncio.gather(*map(self._answers.read, recent)) if entry is not None]
+        if len(entries) < len(recent):
+            raise StoreUnavailable(f"Some answers in {self._folder} are missing. Check that the store is up.")
         earlier = [number for number, entry in zip(recent, entries, strict=True) if entry.nonce == response.nonce]
         is_closed = bool(entries) and entries[-1].response is None
         if not earlier and (is_closed or not is_in_time):
@@ -340,10 +343,13 @@ class PendingAnswers:
     async def answer(self, check: Check) -> Response:
         """Reads an answer with its value."""
         path = self._answer_path(check.response)
-        answer = await self._store.read_expected(path, Response)
-        if answer is None:
-            raise DamagedRecord(f"{self._store.backend.display_path(path)} is missing. Restore it, or ask again.")
-        return answer
+        for (
+            pause
+        ) in RETRY_PAUSES:  # It was written before its entry, so a server that doesn't have it may be restarting.
+            if (answer := await self._store.read_expected(path, Response)) is not None:
+                return answer
+            await asyncio.sleep(pause)
+        raise DamagedRecord(f"{self._store.backend.display_path(path)} is missing. Restore it, or ask again.")
 
     async def check(self, number: int) -> Check | None:
         """The validation of an answer, or `None` if there is no answer with this number."""

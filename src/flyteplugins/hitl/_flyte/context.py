@@ -40,6 +40,7 @@ from .._events.links import FormLink
 from .._forms.form import Form
 from .._storage.records import Origin, Request, Response
 from .._storage.store import Store
+from .._text import truncate
 from ..errors import InvalidParameter
 
 if TYPE_CHECKING:
@@ -277,11 +278,15 @@ def notebook_card(link: FormLink, response: Response | None) -> str:
     return _template("report.html").render(sections=[_section(link, response, is_in_notebook=True)])
 
 
+_MAX_ANSWER_CHARACTERS = 10_000
+"""The report links to the whole answer. With it, saving the report could take 500 MiB."""
+
+
 def _section(link: FormLink, response: Response | None, *, is_in_notebook: bool = False) -> str:
     question = link.request.question
     answer = None
     if response is not None and response.has_value(link.request):
-        answer = Form(question.answer_schema).text(response.value)
+        answer = truncate(Form(question.answer_schema).text(response.value), _MAX_ANSWER_CHARACTERS)
     return _template("report-section.html").render(
         link=link,
         request=link.request,

@@ -149,7 +149,7 @@ class Conditions:
                 value=parse_text(request, signal.value) if isinstance(signal.value, str) else signal.value,
                 channel=Channel.CONDITION,
                 responder="someone in Flyte",  # By default, Flyte believes any name that a client sends.
-                idempotency_key=action,
+                idempotency_key=(await self._service.links()).call_id(action),  # Others must not use it first.
             )
             result = await self._service.answer(request, Credentials(token=link.token), submission)
             while isinstance(result, Check) and not await self._service.response(request):

@@ -12,8 +12,10 @@ import signal
 import sys
 import textwrap
 import threading
+import time
 import unicodedata
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property, partial
@@ -35,7 +37,7 @@ from .._storage.objects import without_secrets
 from .._storage.records import Question, Request, Response
 from .._storage.store import new_nonce
 from .._text import clean, clean_line, encodable, invisible_characters, quoted
-from ..errors import FieldError, HitlError, InvalidAnswer
+from ..errors import FieldError, HitlError, InvalidAnswer, StoreUnavailable
 
 if os.name == "posix":
     import termios
@@ -273,6 +275,7 @@ def parse_text(request: Request, text: str) -> object:
 
 
 _POLL_SECONDS = 0.1
+_PAUSE_SECONDS = 1.5  # After a question was closed elsewhere, an answer to it must not go to the next one.
 _MAX_PROMPT_LINES = 12
 _MAX_PROMPT_COLUMNS = 98
 _MAX_ANSWER_CHARACTERS = 200
@@ -302,6 +305,7 @@ class Terminal:
         self._prompted: _Question | None = None
         self._keyboard: Keyboard | None = None
         self._is_listening = False
+        self._paused_until = 0.0
 
     def after_fork(self) -> None:
         """Replaces the lock, which another thread of the parent may have held."""
@@ -362,6 +366,7 @@ class Terminal:
             self._prompted = None
             if self._keyboard is not None and not is_typed:
                 self._keyboard.drop()
+                self._paused_until = time.monotonic() + _PAUSE_SECONDS
 
     async def _listen(self, keyboard: Keyboard) -> None:
         # Otherwise, reading just as the script moves to the background would stop the process.
@@ -388,7 +393,7 @@ class Terminal:
 
     def _only_question(self, keyboard: Keyboard) -> _Question | None:
         """Returns the open question if there is exactly one, and it can be answered here."""
-        if len(self._questions) != 1 or not keyboard.is_ours():
+        if len(self._questions) != 1 or time.monotonic() < self._paused_until or not keyboard.is_ours():
             return None
         (question,) = self._questions.values()
         is_open = question.request.request_id in self._printed  # A restarted script also waits for earlier answers.
@@ -411,7 +416,8 @@ class Terminal:
                 if result.errors:
                     raise InvalidAnswer(*result.errors)
                 await asyncio.sleep(_POLL_SECONDS)
-                result = await service.pending_answers(request).check(result.number) or result
+                with suppress(StoreUnavailable):  # The answer is saved, so nobody should send it again.
+                    result = await service.pending_answers(request).check(result.number) or result
         except InvalidAnswer as error:
             # An error that starts with the name of this field would read like a success.
             reasons = (each.removeprefix("Approved: ") for each in format_errors(error.errors))

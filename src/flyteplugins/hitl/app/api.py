@@ -39,6 +39,7 @@ from .state import (
 router = APIRouter()
 
 _TURN_SECONDS = 2.0  # A page needs the proof soon, even without the status.
+_READ_SECONDS = 3.5  # Two reads and the turn must take less than the 10 seconds that a page waits.
 
 
 class AnswerCheck(BaseModel):
@@ -227,8 +228,9 @@ async def state_for_page(
     try:
         admit(http_request, request_id)
         await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))
-        request = await state.service.request(request_id)
-        response, check, current = await _read_state(state, request, submission, is_brief=True)
+        request = await with_timeout(_READ_SECONDS, state.service.request(request_id))
+        reading = _read_state(state, request, submission, is_brief=True)
+        response, check, current = await with_timeout(_READ_SECONDS, reading)
     except (StoreError, TooManyRequests, asyncio.TimeoutError):
         return PageState(proof=proof)
     if response is None and state.ended_runs is not None:

@@ -43,6 +43,7 @@ from ..errors import (
     TooManyRequests,
 )
 from .bodies import DecisionBody, FormAttempt, FormBody
+from .inbox import inbox_query
 from .rendering import markup, render
 from .state import state_of
 from .views import form_page, outcome_page
@@ -237,7 +238,15 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
         # Anyone can cause this short page, so it must not fill the queue of the threads.
         return HTMLResponse(markup(http_request, "error.html", error=error, typed=None), error.status)
     uploads = {name for name, text in typed.entries if UPLOAD_ID.fullmatch(text)}
-    return await render(http_request, "error.html", error.status, error=error, typed=typed, uploads=uploads)
+    return await render(
+        http_request,
+        "error.html",
+        error.status,
+        error=error,
+        typed=typed,
+        uploads=uploads,
+        to_inbox=inbox_query(http_request),
+    )
 
 
 async def _format_submitted(http_request: HttpRequest, body: FormBody, request: Request) -> str:

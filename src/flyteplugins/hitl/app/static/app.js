@@ -72,6 +72,13 @@ function hideNotice() {
   live.replaceChildren();
 }
 
+// Shows or hides news about the connection. An error stays, because it says that an answer wasn't sent.
+function showStatus(text, next) {
+  if (document.querySelector("#live.notice-error:not([hidden])")) return;
+  if (text) showNotice(text, next);
+  else hideNotice();
+}
+
 function linkToOutcome() {
   const link = document.createElement("a");
   link.href = location.href;
@@ -168,11 +175,11 @@ class Connection extends EventTarget {
     return !this.isLost && Date.now() - this.provedAt < 2 * CHECK_EVERY_MS;
   }
 
-  // Removes the token from the address, so that a reload doesn't send it either.
+  // On this machine, it removes the token from the address, so that a reload doesn't send it either.
   lose() {
     if (!this.isLost) {
       this.query = location.search;
-      history.replaceState(history.state, "", location.pathname);
+      if (IS_LOCAL) history.replaceState(history.state, "", location.pathname);
     }
     this.isLost = true;
     this.dispatchEvent(new Event("lost"));
@@ -187,18 +194,27 @@ class Connection extends EventTarget {
 }
 
 function warnWhenLost(connection, text) {
-  connection.addEventListener("lost", () => showNotice(text, makeButton("Try again", () => connection.recheck())));
-  connection.addEventListener("found", hideNotice);
+  connection.addEventListener("lost", () => showStatus(text, makeButton("Try again", () => connection.recheck())));
+  connection.addEventListener("found", () => showStatus(null));
 }
 
-// Links contain tokens too, so they don't work while the connection is lost.
+// Links contain tokens too. So on this machine, they wait for a check unless the page has just made one.
 function holdLinks(connection) {
-  const hold = (event) => {
+  const hold = async (event) => {
     const link = event.target.closest("a[href]");
-    if (connection.isLost && link?.origin === location.origin && link.search) event.preventDefault();
+    if (!IS_LOCAL || connection.isFresh || event.defaultPrevented || link?.origin !== location.origin || !link.search) return;
+    event.preventDefault();
+    try {
+      await connection.check();
+    } catch {
+      showStatus("The app can’t be reached. Has the script ended?");
+      document.getElementById("live").scrollIntoView({ block: "center" });
+      return;
+    }
+    link.dispatchEvent(new MouseEvent("click", event));
   };
   document.addEventListener("click", hold);
-  document.addEventListener("auxclick", hold);
+  document.addEventListener("auxclick", (event) => { if (event.button === 1) hold(event); });
 }
 
 // Sends the form once, after checking that the app is still there. If it isn't, the page keeps everything typed.
@@ -228,8 +244,13 @@ function sendOnce(form, connection) {
     } catch {
       stop();
       const again = makeButton("Send again", () => form.requestSubmit(submitter));
-      showNotice("Your answer wasn’t sent, because the app can’t be reached. What you typed is still here.", again, "error");
+      showNotice("Your answer wasn’t sent, because the app couldn’t be reached. What you typed is still here.", again, "error");
       document.getElementById("live").scrollIntoView({ block: "center" });
+      return;
+    }
+    if (submitter && submitter.form !== form) {
+      stop();
+      showNotice("Your answer wasn’t sent, because the form has changed. Check it, and send it again.", null, "error");
       return;
     }
     step = "proved";

@@ -53,7 +53,13 @@ class Draft {
     if (!kept) return;
     // If the app can't add the draft's rows right now, the next visit tries again.
     this.isRestoring = true;
-    if (!(this.fill(kept) || await this.fillByApp(kept))) return;
+    if (!(this.fill(kept) || await this.fillByApp(kept))) {
+      showNotice("Your draft couldn’t be restored.", makeButton("Try again", () => {
+        hideNotice();
+        this.restore();
+      }));
+      return;
+    }
     this.isRestoring = false;
     this.notice = document.createElement("p");
     this.notice.className = "notice notice-info";

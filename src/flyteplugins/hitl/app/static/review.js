@@ -3,6 +3,7 @@
 
 const REFRESH_EVERY_MS = 4000;
 const AWAY = "The app can’t be reached. You can continue: your decisions stay on this device until the app is back.";
+const NOT_SUBMITTED = "The review wasn’t submitted, because the app couldn’t be reached. Nothing is lost. Submit it again.";
 
 class Review {
   constructor(root) {
@@ -107,11 +108,11 @@ class Review {
       progress = await reply.json();
     } catch {
       this.isAway = true;
-      if (!connection.isLost) showNotice(AWAY);
+      if (!connection.isLost) showStatus(AWAY);
       return;
     }
     if (this.isAway) {
-      hideNotice();
+      showStatus(null);
       this.queue.flush();
     }
     this.isAway = false;
@@ -408,9 +409,10 @@ class Review {
   }
 
   async submit() {
+    hideNotice();
     await this.queue.flush();
     if (this.queue.isClosed) return this.showClosed();
-    if (!this.queue.isEmpty) return showNotice("Some decisions aren’t saved yet, because the app can’t be reached. Nothing is lost. Submit when the app is back.");
+    if (!this.queue.isEmpty) return showNotice(NOT_SUBMITTED, null, "error");
     await this.refresh();
     const { seen } = this; // Later changes are hidden by the dialog, so the app must reject them.
     const left = this.count - this.decided.size;
@@ -421,7 +423,7 @@ class Review {
     }
     const what = left ? `${this.decided.size.toLocaleString("en")} decisions, with ${left.toLocaleString("en")} items undecided` : `all ${this.count.toLocaleString("en")} decisions`;
     if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}${this.byOthers()}`, "Submit"))) return undefined;
-    if (!(await connection.check().catch(() => null))) return undefined;
+    if (!(await connection.check().catch(() => null))) return showNotice(NOT_SUBMITTED, null, "error");
     const form = document.getElementById("review-submit");
     form.elements.seen.value = seen;
     form.setAttribute("aria-busy", "true");

@@ -3,12 +3,16 @@
 "use strict";
 
 function changeRowsInPlace(form) {
-  const changes = { isUnderWay: false, typed: 0, pressed: [] };
-  form.addEventListener("input", () => { changes.typed += 1; });
+  const changes = { isUnderWay: false, typed: 0, pressed: [], send: null };
+  form.addEventListener("input", () => {
+    changes.typed += 1;
+    cancelSending(changes);
+  });
   form.addEventListener("click", (event) => {
     const button = event.target.closest('button[name="action"]');
     if (!button) return;
     event.preventDefault();
+    if (event.isTrusted) cancelSending(changes);
     if (changes.isUnderWay) changes.pressed.push(button);
     else if (form.getAttribute("aria-busy") !== "true") changeRows(form, button, changes);
   });
@@ -16,8 +20,16 @@ function changeRowsInPlace(form) {
     if (!changes.isUnderWay) return;
     event.preventDefault();
     event.stopImmediatePropagation();
-    changes.pressed.push(event.submitter);
+    changes.send = () => form.requestSubmit(event.submitter && sameButton(form, event.submitter));
+    showNotice("Sending your answer…");
   }, true);
+}
+
+// An answer that waits for the rows only counts if it's still what its sender saw.
+function cancelSending(changes) {
+  if (!changes.send) return;
+  changes.send = null;
+  showNotice("Your answer wasn’t sent, because the form has changed. Check it, and send it again.");
 }
 
 async function changeRows(form, button, changes) {
@@ -25,9 +37,12 @@ async function changeRows(form, button, changes) {
   form.setAttribute("aria-busy", "true");
   try {
     putInPlace(form, await formAfter(form, button, changes), button);
+    if (!/^(remove|up|down):/.test(button.value)) cancelSending(changes);
   } catch {
     changes.pressed.length = 0;
-    showNotice("The app can’t be reached. What you typed is still here. Try again.");
+    const unsent = changes.send ? "Your answer wasn’t sent. " : "";
+    changes.send = null;
+    showNotice(`${unsent}The app can’t be reached. What you typed is still here. Try again.`, null, unsent ? "error" : "info");
   } finally {
     changes.isUnderWay = false;
     form.removeAttribute("aria-busy");
@@ -130,15 +145,13 @@ function sameButton(form, button) {
 // Repeats clicks from while the app replied. Ignores those on rows that no longer exist.
 function pressNext(form, changes) {
   while (changes.pressed.length && !changes.isUnderWay) {
-    const pressed = changes.pressed.shift();
-    if (!pressed || pressed.name !== "action") {
-      changes.pressed.length = 0;
-      form.requestSubmit(pressed && sameButton(form, pressed));
-    } else {
-      const same = sameButton(form, pressed);
-      if (same) same.click();
-    }
+    sameButton(form, changes.pressed.shift())?.click();
   }
+  const { send, isUnderWay } = changes;
+  if (!send || isUnderWay) return;
+  changes.send = null;
+  hideNotice();
+  send();
 }
 
 const formWithRows = document.querySelector("form.answer[data-question]");
