@@ -315,6 +315,15 @@ def test_a_restart_gets_the_decisions_that_were_valid_at_the_deadline(site: Site
     assert attempt(taken=0).wait() == [9, None]
 
 
+def test_decisions_are_not_confirmed_while_a_submitted_review_is_being_checked(site: Site) -> None:
+    link = ask(site, 1, is_validated=True)
+    assert save_decisions(site, link, {0: True}).status_code == 200
+    site.client.post("/review/submit", data={"request_id": link.request_id, "token": link.token, "seen": 1})
+    assert save_decisions(site, link, {0: False}).status_code == 429
+    site.record_verdict(link, 0, ("value", "Check it again."))
+    assert save_decisions(site, link, {0: False}).status_code == 200
+
+
 def test_decisions_are_not_converted_again_for_each_invalid_one(site: Site) -> None:
     converted = []
 

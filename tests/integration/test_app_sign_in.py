@@ -124,3 +124,14 @@ def test_another_site_cannot_answer_on_behalf_of_a_reviewer(
     link = signed_in_site.ask()
     post(signed_in_site, path, link, [(IDENTITY_HEADER, "ada"), ("Sec-Fetch-Site", sender)])
     assert (signed_in_site.outcome(link) is not None) == is_accepted
+
+
+def test_a_rejected_answer_only_fills_in_the_form_of_its_sender(signed_in_site: Site) -> None:
+    link = signed_in_site.ask(str, is_validated=True)
+    signed_in_site.answer(link, "Written by Eve", responder="eve")
+    signed_in_site.record_verdict(link, 0, ("value", "Too long."))
+    pages = [
+        signed_in_site.client.get(f"{link.form_url}&submission=0", headers={IDENTITY_HEADER: name}).text
+        for name in ("eve", "ada")
+    ]
+    assert ["Written by Eve" in page for page in pages] == [True, False]

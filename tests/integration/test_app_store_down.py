@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import re
 from urllib.parse import urljoin
 
@@ -116,3 +117,10 @@ def test_a_page_gets_its_proof_while_the_store_hangs(broken: FaultySite) -> None
     state = broken.site.client.get(address).json()
     assert state["proof"]
     assert not state["status"]
+
+
+def test_an_inbox_gets_its_proof_during_an_outage(broken: FaultySite) -> None:
+    page = broken.site.client.get("/", params={"inbox": broken.site.inbox_key(broken.site.ask())})
+    [address] = re.findall(r'data-state="\.(.*?)"', page.text)
+    broken.proxy.down()
+    assert broken.site.client.get(html.unescape(address)).json()["proof"]

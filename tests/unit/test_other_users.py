@@ -75,3 +75,8 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
                 give_to_stranger(kept, monkeypatch)
                 app.restart()
         assert app.port != port
+
+
+def test_nobody_else_can_listen_on_the_port_of_a_script_for_localhost(tmp_path: Path) -> None:
+    with local_app(str(tmp_path)) as app, pytest.raises(OSError, match=r"in use|assign|not supported"):
+        socket.create_server(("::1", app.port), family=socket.AF_INET6)

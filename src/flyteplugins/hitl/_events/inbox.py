@@ -259,7 +259,7 @@ def delivery_path(request: Request, recipient: str, kind: str) -> str:
 
 async def read_delivery(store: Store, path: str) -> Delivery | None:
     with suppress(DamagedRecord):  # A second message is better than none.
-        return await store.read(path, Delivery)
+        return await store.read_expected(path, Delivery)
     return None
 
 

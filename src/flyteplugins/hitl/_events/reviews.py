@@ -51,6 +51,7 @@ from ..errors import (
     InvalidAnswer,
     RequestNotFound,
     ReviewMoved,
+    TooManyRequests,
 )
 from .answers import Check, Submission, nonce_for, parse_value
 from .links import Credentials
@@ -118,7 +119,12 @@ async def save_decisions(
     batch = await in_thread(_within_limits, request, await service.progress.review_state(request.request_id), batch)
     state = await service.progress.add(request.request_id, batch)
     # If the review was closed meanwhile, these decisions may not be part of the outcome, so don't confirm them.
+    latest = await service.latest_check(request)
     await service.check_open(request)
+    if latest is not None and latest.is_open:
+        raise TooManyRequests(
+            "This review was submitted, and the workflow is checking it. Later decisions only count if it's rejected."
+        )
     return state
 
 

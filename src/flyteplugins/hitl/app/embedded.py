@@ -7,6 +7,7 @@ is printed and opened. Connections wait in the kernel's queue in the meantime.
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import secrets
 import socket
@@ -15,7 +16,7 @@ import sys
 import threading
 import webbrowser
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode
@@ -41,15 +42,11 @@ class EmbeddedApp:
     def __init__(self, service: Service, settings: Settings, preferred_port: int | None = None) -> None:
         self._service = service
         self._settings = settings
-        self._listener = listen(preferred_port)
-        if preferred_port and _has_foreign_connections(preferred_port):
-            # Another user took the port in the meantime, and browsers would send requests over those connections.
-            self._listener.close()
-            self._listener = listen(None)
+        self._listener, self._reserved = _take_port(preferred_port)
         self.port: int = self._listener.getsockname()[1]
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
-            os.register_at_fork(after_in_child=self._listener.close)
+            os.register_at_fork(after_in_child=self._close_sockets)
         self._is_stopped = threading.Event()
         self._thread = threading.Thread(target=self._run, name="flyteplugins-hitl-app", daemon=True)
 
@@ -72,11 +69,36 @@ class EmbeddedApp:
         self._is_stopped.set()
         if self._thread.ident is not None:
             self._thread.join(_STOP_SECONDS)
+        self._reserved.close()
+
+    def _close_sockets(self) -> None:
+        self._listener.close()
+        self._reserved.close()
 
     def _run(self) -> None:
         from .server import EmbeddedServer
 
         EmbeddedServer(self._service, self._settings, self._is_stopped).run([self._listener])
+
+
+def _take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
+    """Listens on a port on which no other user can get a browser's requests. Also returns what reserves it for IPv6."""
+    with ExitStack() as unsafe:  # They stay open, so that the system doesn't offer the same port again.
+        while True:
+            listener, reserved = listen(preferred), ExitStack()
+            port = listener.getsockname()[1]
+            # Another user may have had the port since the last run, and browsers would reuse those connections.
+            is_safe = port != preferred or not _has_foreign_connections(port)
+            try:
+                # Browsers and SSH try this address first for `localhost`.
+                reserved.enter_context(socket.socket(socket.AF_INET6)).bind(("::1", port))
+            except OSError as error:
+                is_safe &= error.errno != errno.EADDRINUSE  # Otherwise, the machine has no IPv6.
+            if is_safe:
+                return listener, reserved
+            reserved.close()
+            unsafe.enter_context(listener)
+            preferred = None
 
 
 async def open_link(url: str) -> bool:

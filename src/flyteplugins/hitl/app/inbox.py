@@ -16,12 +16,13 @@ from starlette.requests import HTTPConnection
 from starlette.requests import Request as HttpRequest
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 
+from .._core.concurrency import with_timeout
 from .._core.types import SEALED
 from .._core.version import __version__
 from .._events.inbox import InboxFilter, closed_requests, open_ids, open_requests, requests_in_message
 from .._events.links import ALL_RUNS, STATE, Links, derive_key, is_derived_key
 from .._storage.records import Request, Response
-from ..errors import AccessDenied, DamagedRecord, RequestNotFound
+from ..errors import AccessDenied, DamagedRecord, RequestNotFound, StoreError
 from .bodies import Access
 from .rendering import base_of, markup, render
 from .state import admit, proof_key_of_app, proof_of_app, responder_of, state_of, take_turn, turn
@@ -36,6 +37,8 @@ _SEARCH_FROM = 10  # The page has a search and filters if there are this many qu
 
 _NEXT_SECONDS = 0.5
 """How long to wait for the workflow's next question after an answer, before showing an empty inbox."""
+
+_STATE_SECONDS = 8.0  # A page waits for 10.
 
 _COOKIE = "flyte-hitl-browser"
 """A random value that encrypts the inbox's key in links to questions, because people copy and share those.
@@ -262,7 +265,13 @@ async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "",
         raise AccessDenied("The key in this address doesn't match the inbox. Open the inbox's link again.")
     # Only now has the page that confirms the last answer loaded its styles and scripts.
     state_of(http_request).unconfirmed.discard(answered)
-    version = await _version(http_request, await _filter_for_scope(http_request, scope))
+
+    async def read() -> str:
+        return await _version(http_request, await _filter_for_scope(http_request, scope))
+
+    version = ""  # The page needs the proof soon, even if the store is down.
+    with suppress(StoreError, asyncio.TimeoutError):
+        version = await with_timeout(_STATE_SECONDS, read())
     return InboxState(proof=proof_of_app(expected, http_request), version=version)
 
 

@@ -25,7 +25,7 @@ from .inbox import inbox_query, to_next_question
 from .problems import body_schema
 from .rendering import base_of
 from .reviews import review_page, submitted_decisions
-from .state import Number, RequestByToken, SubmissionNumber, state_of
+from .state import Number, RequestByToken, SubmissionNumber, responder_of, state_of
 from .views import check_page, confirmation, form_page, outcome_page
 
 router = APIRouter(default_response_class=HTMLResponse)
@@ -50,6 +50,8 @@ async def form(
         state.ended_runs.check_soon(request)
     # The answer that the reader has sent, if the workflow validates answers.
     own = None if submission is None else await pending_answers.check(submission)
+    if own is not None and state.settings.identity_header and own.response.responder != responder_of(http_request):
+        own = None  # A crafted link must not pass off someone else's edits as the reader's.
     if response is None:
         if own is not None and own.is_open:
             return await check_page(http_request, request, await _with_value(pending_answers, own), is_own=True)

@@ -83,6 +83,7 @@
     offerNotifications();
     warnWhenLost(connection, IS_LOCAL ? "The app has stopped. If your script has ended, you’re done here." : "The app can’t be reached. Reconnecting…");
     connection.addEventListener("state", async ({ detail: { version } }) => {
+      if (!version) return; // The store is down.
       const isNew = version !== place().dataset.version;
       // A tab in the background counts and announces new questions. It opens the first when the reader returns.
       if (next && !document.hidden && (isNew || questions().size)) location.replace(next);

@@ -60,6 +60,7 @@ function keepRows(field) {
 function take(field, files) {
   const chosen = "several" in field.dataset ? Array.from(files) : Array.from(files).slice(0, 1);
   for (const file of chosen) begin(field, file);
+  field.dispatchEvent(new Event("input", { bubbles: true }));
 }
 
 function begin(field, file) {
@@ -195,6 +196,7 @@ function remove(field, row) {
   const name = row.querySelector(".upload-name").textContent;
   dropRow(field.dataset.upload, row);
   requireFile(field);
+  field.dispatchEvent(new Event("input", { bubbles: true }));
   inputOf(field).focus();
   announce(field, `${name} was removed.`);
 }
