@@ -238,7 +238,8 @@ def test_a_form_with_errors_is_accessible(app: LocalApp, page: Page) -> None:
     page.get_by_label("Price").first.fill("a lot")
     page.get_by_label("Article").last.fill("x" * 90)
     page.get_by_label("Iban").fill("")
-    page.get_by_role("button", name="Add delivery").click()
+    with page.expect_response("**/edit*"):
+        page.get_by_role("button", name="Add delivery").click()
     page.get_by_label("Email").last.fill("nobody")
     page.locator("form.answer").evaluate("form => form.noValidate = true")
     send(page)

@@ -175,6 +175,7 @@ def test_an_answer_that_waits_for_a_row_is_not_sent_with_other_values(app: Local
     expect(page.locator("#live")).to_contain_text("Sending your answer")
     if button != "Add stop":
         page.get_by_label("Day").fill("1")
+    page.wait_for_timeout(1100)
     let_go(page, held)
 
     expect(page.locator("#live")).to_contain_text("the form has changed")

@@ -179,7 +179,7 @@ class Store:
 
     async def check_damage(self, path: str, content: bytes) -> None:
         """Raises `StoreUnavailable` if invalid content isn't the object, but a gateway's reply."""
-        if self.backend.folder is not None or not self._is_checked:
+        if self.backend.folder is not None or (path == _CHECK_PATH and not self._is_checked):
             return
         # Reading it again isn't enough, because a gateway may only reply to some requests. But it can't fake a listing.
         listed = None

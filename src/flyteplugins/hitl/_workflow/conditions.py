@@ -261,7 +261,8 @@ class Conditions:
                 if not failures or now - tried_at > REFUSED_SECONDS:  # A call may last as long as its question.
                     failing_since = now
                 may_be_restarting = now - failing_since < REFUSED_SECONDS and not self._exiting.is_set()
-                if _is_refusal(error, may_be_restarting) or isinstance(error, (RequestNotFound, DamagedRecord)):
+                is_lost = isinstance(error, (RequestNotFound, DamagedRecord)) and not may_be_restarting
+                if is_lost or _is_refusal(error, may_be_restarting):
                     raise
                 self._warn(error)
             failures += 1

@@ -126,7 +126,7 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
         ]
         before = [each for each in calls if each.request_id != request.request_id][-1:]
         outcomes = [await session.service.response(each) for each in before]
-        if any(outcome is not None and outcome.channel is not Channel.CLI for outcome in outcomes):
+        if any(outcome is not None and outcome.channel not in (Channel.CLI, Channel.TERMINAL) for outcome in outcomes):
             raise InvalidParameter(
                 f"An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
                 f"`flyte hitl show {request.request_id}`, and answer with that ID."

@@ -155,7 +155,7 @@ class Review {
   }
 
   note(number, entries) {
-    this.rejected.delete(number);
+    if (this.rejected.delete(number) && !this.rejected.size) hideNotice();
     this.changedByOthers.delete(number);
     if (!this.isChoice) this.withOwnSummary.add(number); // The app words it differently.
     if (entries === null) this.decided.delete(number);
@@ -404,7 +404,7 @@ class Review {
     this.refresh();
     if (changes.length !== 1 || changes[0][0] !== this.number) {
       const what = changes.length === 1 ? `Item ${changes[0][0] + 1} wasn’t` : `${changes.length} decisions weren’t`;
-      showNotice(`${what} saved. ${problem.errors?.[0]?.reason ?? problem.detail ?? "Try again."}`);
+      showNotice(`${what} saved. ${problem.errors?.[0]?.reason ?? problem.detail ?? "Try again."}`, null, "error");
     }
   }
 

@@ -2,8 +2,10 @@
 // including anything typed or clicked in the meantime.
 "use strict";
 
+const QUICK_MS = 1000; // If a new row takes longer, people may have given up on it before they sent the answer.
+
 function changeRowsInPlace(form) {
-  const changes = { isUnderWay: false, typed: 0, pressed: [], send: null };
+  const changes = { isUnderWay: false, typed: 0, pressed: [], send: null, sentAt: 0 };
   form.addEventListener("input", () => {
     changes.typed += 1;
     cancelSending(changes);
@@ -21,6 +23,7 @@ function changeRowsInPlace(form) {
     event.preventDefault();
     event.stopImmediatePropagation();
     changes.send = () => form.requestSubmit(event.submitter && sameButton(form, event.submitter));
+    changes.sentAt = Date.now();
     showNotice("Sending your answer…");
   }, true);
 }
@@ -37,7 +40,8 @@ async function changeRows(form, button, changes) {
   form.setAttribute("aria-busy", "true");
   try {
     putInPlace(form, await formAfter(form, button, changes), button);
-    if (!/^(remove|up|down):/.test(button.value)) cancelSending(changes);
+    const hasNewFields = !/^(remove|up|down):/.test(button.value);
+    if (hasNewFields && Date.now() - changes.sentAt > QUICK_MS) cancelSending(changes);
   } catch {
     changes.pressed.length = 0;
     const unsent = changes.send ? "Your answer wasn’t sent. " : "";
