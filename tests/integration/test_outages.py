@@ -228,7 +228,8 @@ async def test_a_tool_call_is_not_asked_again_if_the_store_says_that_its_result_
 
     with entered(task_context(tmp_path)):
         await pay()
-    proxy.fail(matching("GET", "/result.json"), NO_SUCH_KEY)
+    for record in ("/result.json", "/start.0.json"):
+        proxy.fail(matching("GET", record), NO_SUCH_KEY)
     proxy.forget_requests()
     with entered(task_context(tmp_path)):
         assert await pay() == "Paid"
