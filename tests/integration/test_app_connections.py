@@ -140,7 +140,7 @@ def test_an_upload_that_offers_an_upgrade_is_not_stored_empty(app: LocalApp) -> 
 
 
 def test_a_connection_is_not_reused_if_a_proxy_may_hold_back_a_body(app: LocalApp) -> None:
-    head = b"POST /nowhere HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 50\r\n\r\n"
+    head = b"POST /nowhere HTTP/1.1\r\nHost: x\r\nExpect: 100-continue, x\r\nContent-Length: 50\r\n\r\n"
     with connected(app.port) as connection:
         connection.sendall(head)
         assert b"connection: close" in connection.recv(65536)

@@ -133,7 +133,7 @@ class Connection(HttpToolsProtocol):
             self.send_400_response("A request with a body can't have an Upgrade header. Send it without that header.")
             raise ValueError("an upgrade with a body")
         super().on_headers_complete()
-        if is_upgrade or self.expect_100_continue:
+        if is_upgrade or b"expect" in headers:
             # A proxy may disagree on where the next request starts, and pass on one that it has never checked.
             self.cycle.keep_alive = False
 
@@ -202,6 +202,7 @@ class _Server(uvicorn.Server):
             log_config=None,
             access_log=False,  # Addresses contain tokens.
             lifespan="off",
+            loop="asyncio",  # Even if uvloop is installed, because its reads can't be limited.
             server_header=False,
             timeout_graceful_shutdown=_SHUTDOWN_SECONDS,
             # Clients such as httpx reuse a connection for 5 seconds, which is just when uvicorn would close it.
