@@ -180,10 +180,10 @@ def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
     local_store: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
-    errors = []
+    errors: list[str] = []
 
     def answer(event: Event[Any]) -> None:
-        errors.append(hitl("answer", "pay", "yes", store=local_store).errors)
+        errors.extend(hitl("answer", each, "yes", store=local_store).errors for each in ("pay", event.request_id[:8]))
         hitl("answer", event.request_id, "no", store=local_store)
 
     def pay(amount: int) -> str:
@@ -191,7 +191,7 @@ def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
 
     requires_approval(pay, timeout_seconds=0.01)(5)
     assert "declined" in requires_approval(pay, on_asked=answer)(5000)
-    assert "may be new to you" in errors[0]
+    assert ["may be new to you" in each for each in errors] == [True, True]
 
 
 @pytest.mark.parametrize("given", ["zzzz", "../keys"])

@@ -317,9 +317,28 @@ def test_a_call_that_was_repeated_after_its_argument_was_rejected_runs_once(atte
     assert paid == ["A"]
 
 
+def test_a_restart_keeps_the_answer_to_a_repeat_if_the_rule_fails_again(attempt: Attempt) -> None:
+    errors: list[Exception] = []
+
+    def when(**_: object) -> bool:
+        if errors:
+            raise errors.pop()
+        return True
+
+    bank = Bank(when=when)
+    with answers({"refund": declined("No.")}) as asked:
+        for _ in range(2):
+            with attempt():
+                errors.append(hitl.Invalid("Verify the customer first."))
+                assert "Verify" in bank.refund("A", 50)
+                assert bank.refund("A", 50).endswith("wasn't run. A person declined the call. Reason: No.")
+    assert len(asked) == 1
+
+
 def test_an_edit_cannot_change_the_key_of_a_call() -> None:
-    bank = Bank(key=lambda account, **_: account)
-    with answers({"refund": in_turn(rejected(edited(account="B")), edited(amount=7))}) as asked:
+    bank = Bank(key=lambda account, **_: {"A": 1, "B": 2}[account])
+    replies = in_turn(rejected(edited(account="B")), rejected(edited(account="unknown")), edited(amount=7))
+    with answers({"refund": replies}) as asked:
         bank.refund("A", 900)
     assert "a different call" in asked[0].errors[0].reason
     assert bank.paid == [7]

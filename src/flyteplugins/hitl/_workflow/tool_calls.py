@@ -51,7 +51,7 @@ class ToolCall:
         self._tool = tool
         self._may_have_run = False
         self._was_asked = False
-        self._is_repeat = False
+        self._repeats: list[int] = []  # The numbers of later calls that this one has taken. See `_find_number`.
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
         self._bound = self._parameters.signature.bind(*args, **kwargs)
@@ -73,9 +73,10 @@ class ToolCall:
         except (asyncio.CancelledError, StoreError):
             # The caller's retry takes this call's place. Otherwise, a restart wouldn't find its result.
             self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
+            self._give_back_numbers()
             raise
         finally:
-            if self._is_repeat:  # An agent that replays its recorded steps makes the repeat, too.
+            if self._repeats:  # An agent that replays its recorded steps makes the repeat, too.
                 self._attempt.uncertain_calls.add(self._content)
 
     async def _start(self) -> inspect.BoundArguments | None:
@@ -104,7 +105,9 @@ class ToolCall:
             return await self._claim()
         except Exception as error:
             is_answer = isinstance(error, Declined) and self._was_asked  # A restart gets the same answer.
-            if not is_answer and not isinstance(error, StoreError):
+            if not is_answer and self._repeats:
+                self._give_back_numbers()  # It has failed again, so the caller will repeat it again.
+            elif not is_answer and not isinstance(error, StoreError):
                 await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
             raise
 
@@ -114,14 +117,17 @@ class ToolCall:
         Otherwise, a restart would run the tool again, because the call may not fail this time.
         """
         self._id = call_id = self._id_of((self._content, self._occurrence))
-        with contextlib.ExitStack() as unused:
-            while await self._has(call_id, "failed") and not await self._has(call_id, "start.0"):
-                number = self._attempt.count(self._origin.action, self._content)
-                unused.callback(self._attempt.undo_count, number, self._origin.action, self._content)
-                call_id = self._id_of((self._content, number))
-            if call_id != self._id and (await self._has(call_id, "asked") or await self._has(call_id, "start.0")):
-                unused.pop_all()
-                self._id, self._occurrence, self._is_repeat = call_id, number, True
+        while await self._has(call_id, "failed") and not await self._has(call_id, "start.0"):
+            self._repeats.append(self._attempt.count(self._origin.action, self._content))
+            call_id = self._id_of((self._content, self._repeats[-1]))
+        if self._repeats and (await self._has(call_id, "asked") or await self._has(call_id, "start.0")):
+            self._id = call_id
+        else:
+            self._give_back_numbers()
+
+    def _give_back_numbers(self) -> None:
+        while self._repeats:
+            self._attempt.undo_count(self._repeats.pop(), self._origin.action, self._content)
 
     def _id_of(self, identity: object) -> str:
         return self._links.call_id(self._digest(self._origin, identity))
@@ -270,7 +276,7 @@ class ToolCall:
             return
         # The result would be recorded for the wrong call, so the edited one could run twice.
         edits = {name: value for name, value in answer["arguments"].items() if is_edited(self._arguments[name], value)}
-        if key and edits and self._digest(await self._apply(key, edits)) != self._digest(await self._apply(key)):
+        if key and edits and await self._changes_key(key, edits):
             raise Invalid("These changes would make it a different call. Decline it, and tell the agent what to do.")
         try:
             if when:
@@ -278,6 +284,12 @@ class ToolCall:
         except Invalid as error:
             fields = ((each.field.replace(f"{ROOT}.", f"{ROOT}.arguments.", 1), each.reason) for each in error.errors)
             raise InvalidAnswer(*(FieldError(field=field, reason=reason) for field, reason in fields)) from None
+
+    async def _changes_key(self, key: Callable[..., object], edits: Mapping[str, Any]) -> bool:
+        try:
+            return self._digest(await self._apply(key, edits)) != self._digest(await self._apply(key))
+        except Exception:  # The author's function may not expect these arguments. An error would fail every retry.
+            return True
 
     async def _cancel_if_finished(self, event: Event[Any]) -> None:
         """The process that started the tool may still be alive. Once it records a result, nobody has to decide."""

@@ -23,7 +23,7 @@ from .._forms.field_type import FormEntries, FormField, FormRow, path_of
 from .._forms.files import FileField
 from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
-from .._storage.records import Request, Response
+from .._storage.records import Request, Response, origin_part
 from .._text import clean_line
 from .._workflow.terminal import has_numbers, key_of, parse_text, quote_call, short_answer, why_not_shown
 from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed, StoreUnavailable
@@ -86,7 +86,9 @@ async def answer(
     if text == "-":
         text = sys.stdin.read().removesuffix("\n")
     request = await find_request(session, request_id, to_close=True)
-    if text is not None and request_id == request.question.name:
+    # All IDs of a task start with the same letters, so those say no more than a name.
+    is_name = request_id == request.question.name or origin_part(request.request_id).startswith(request_id.lower())
+    if text is not None and is_name:
         await _check_name(session, request, idempotency_key)
     submission = Submission(
         value=None,
