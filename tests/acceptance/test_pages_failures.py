@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser, expect
+from playwright.sync_api import Browser, Page, expect
 
-from tests.support.browser import accepted, add_comment, check_accessible, send, watched_page
+from tests.support.browser import accepted, add_comment, check_accessible, hold, send, wait_until_held, watched_page
 from tests.support.proxies import FaultProxy, fault_proxy
 from tests.support.sites import LocalApp, local_app
 from tests.support.stores import RunningStore, use_env
@@ -81,3 +81,18 @@ def test_the_page_still_says_that_an_answer_was_not_sent_when_the_app_is_back(ap
         expect(page.locator("#live")).to_contain_text("wasn’t sent")
         page.get_by_role("button", name="Send again").click()
         expect(accepted(page)).to_be_visible()
+
+
+def test_what_is_typed_after_sending_is_not_sent(app: LocalApp, page: Page) -> None:
+    request = app.ask(int, prompt="A long prompt.\n\n" * 100)
+    app.open(page, request)
+    page.evaluate("connection.stop(), connection.schedule()")
+    held = hold(page, "**/state?*")
+    page.locator("#value").fill("5")
+    page.keyboard.press("Enter")
+    wait_until_held(page, held, 1)
+    page.keyboard.type("00")
+    held[0].continue_()
+
+    expect(page.get_by_text("the form has changed")).to_be_in_viewport()
+    assert app.is_open(request)

@@ -145,11 +145,9 @@ def test_the_links_of_an_old_outcome_page_wait_for_a_proof(app: LocalApp, browse
     with browser.new_context() as context:
         page = context.new_page()
         page.goto(f"{app.link(request).url}&inbox={app.inbox_key(request)}")
-        page.evaluate("connection.provedAt = 0")
         with page.expect_navigation():
             page.get_by_role("link", name="Next question").click()
         page.goto(f"{app.link(request).url}&inbox={app.inbox_key(request)}")
-        page.evaluate("connection.provedAt = 0")
         app.stop()
         with stranger(app.port, b"{}") as calls:
             page.get_by_role("link", name="Next question").click()

@@ -479,7 +479,7 @@ def test_the_dialog_names_decisions_that_others_have_changed(app: LocalApp, page
     confirm(page, "Cancel")
     save_decisions(app, request, {1: True})
     page.locator("#review-send").click()
-    expect(page.get_by_role("dialog")).to_contain_text("Someone else has changed the decision on item 2.")
+    expect(page.get_by_role("dialog")).to_contain_text("including changes to item 2.")
 
 
 def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> None:

@@ -126,6 +126,11 @@ def test_another_site_cannot_answer_on_behalf_of_a_reviewer(
     assert (signed_in_site.outcome(link) is not None) == is_accepted
 
 
+def test_another_site_cannot_fill_in_a_form(signed_in_site: Site) -> None:
+    headers = [(IDENTITY_HEADER, "ada"), ("Sec-Fetch-Site", "same-site")]
+    assert post(signed_in_site, "/edit", signed_in_site.ask(str), headers).status_code == 403
+
+
 def test_a_rejected_answer_only_fills_in_the_form_of_its_sender(signed_in_site: Site) -> None:
     link = signed_in_site.ask(str, is_validated=True)
     signed_in_site.answer(link, "Written by Eve", responder="eve")

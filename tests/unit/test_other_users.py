@@ -62,8 +62,9 @@ def test_the_table_of_all_sockets_also_tells_them_apart(monkeypatch: pytest.Monk
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the owners of connections.")
+@pytest.mark.parametrize("is_closing", [False, True])
 def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_closing: bool
 ) -> None:
     with local_app(str(tmp_path)) as app:
         app.stop()
@@ -73,6 +74,8 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
             listener.close()
             with kept:
                 give_to_stranger(kept, monkeypatch)
+                if is_closing:
+                    kept.shutdown(socket.SHUT_WR)
                 app.restart()
         assert app.port != port
 

@@ -165,25 +165,24 @@ def _is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool
     source, target = (
         f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X}" for host, port in (client, server)
     )
-    for local, remote, user in _connections():
+    for local, remote, state, user in _sockets():
         if local.endswith(source) and remote.endswith(target):
             # Root can read everything anyway, and forwards the browser's connections on WSL.
-            return user in (0, os.getuid())
+            return state == _ESTABLISHED and user in (0, os.getuid())
     return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
 
 
 def _has_foreign_connections(port: int) -> bool:
-    return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, _, user in _connections())
+    return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
 
 
-def _connections() -> Iterator[tuple[str, str, int]]:
-    """Yields both ends and the user of each open connection on Linux."""
+def _sockets() -> Iterator[tuple[str, str, int, int]]:
+    """Yields both ends, the state and the user of each TCP socket on Linux."""
     for table in ("tcp", "tcp6"):
         with suppress(OSError):
             for line in Path("/proc/net", table).read_text().splitlines()[1:]:
                 _, local, remote, state, _, _, _, user, *_ = line.split()
-                if int(state, 16) == _ESTABLISHED:
-                    yield local, remote, int(user)
+                yield local, remote, int(state, 16), int(user)
 
 
 def _has_screen() -> bool:

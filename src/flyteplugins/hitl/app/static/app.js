@@ -6,6 +6,7 @@ const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
 const SOON_MS = 5 * 60 * 1000;
 const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
+const FORM_CHANGED = "Your answer wasn’t sent, because the form has changed. Check it, and send it again.";
 const PART_BYTES = 150; // The most that a browser adds to each field of a multipart form.
 
 const zoned = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
@@ -64,6 +65,7 @@ function showNotice(text, next, kind = "info") {
   live.hidden = false;
   live.replaceChildren(text);
   if (next) live.append(" ", next);
+  if (kind === "error") live.scrollIntoView({ block: "center" });
 }
 
 function hideNotice() {
@@ -198,11 +200,11 @@ function warnWhenLost(connection, text) {
   connection.addEventListener("found", () => showStatus(null));
 }
 
-// Links contain tokens too. So on this machine, they wait for a check unless the page has just made one.
+// Links contain tokens too. So on this machine, each click waits for a check.
 function holdLinks(connection) {
   const hold = async (event) => {
     const link = event.target.closest("a[href]");
-    if (!IS_LOCAL || connection.isFresh || event.defaultPrevented || link?.origin !== location.origin || !link.search) return;
+    if (!IS_LOCAL || !event.isTrusted || event.defaultPrevented || link?.origin !== location.origin || !link.search) return;
     event.preventDefault();
     try {
       await connection.check();
@@ -220,6 +222,7 @@ function holdLinks(connection) {
 // Sends the form once, after checking that the app is still there. If it isn't, the page keeps everything typed.
 function sendOnce(form, connection) {
   let step = "typing";
+  form.addEventListener("input", () => { if (step === "checking") step = "changed"; });
   const stop = () => {
     step = "typing";
     form.removeAttribute("aria-busy");
@@ -245,12 +248,11 @@ function sendOnce(form, connection) {
       stop();
       const again = makeButton("Send again", () => form.requestSubmit(submitter));
       showNotice("Your answer wasn’t sent, because the app couldn’t be reached. What you typed is still here.", again, "error");
-      document.getElementById("live").scrollIntoView({ block: "center" });
       return;
     }
-    if (submitter && submitter.form !== form) {
+    if (step === "changed" || (submitter && submitter.form !== form)) {
       stop();
-      showNotice("Your answer wasn’t sent, because the form has changed. Check it, and send it again.", null, "error");
+      showNotice(FORM_CHANGED, null, "error");
       return;
     }
     step = "proved";
@@ -302,6 +304,8 @@ const sent = document.querySelector("[data-sent]");
 if (sent) forgetDrafts(sent.dataset.sent);
 const connection = live && new Connection(live.dataset);
 if (connection) holdLinks(connection);
+// Later, another program may have the script's port.
+if (connection?.credentials === "omit") for (const image of document.images) image.loading = "eager";
 const form = document.querySelector("form.answer:not(.review-decision)");
 if (form && connection) {
   warnWhenLost(connection, "The app can’t be reached. Has the script ended? What you typed is still here.");

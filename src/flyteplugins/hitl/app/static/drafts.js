@@ -100,7 +100,7 @@ class Draft {
       // The page has other rows or files than before, so load it again.
       this.blank = this.entries;
       this.save();
-      location.reload();
+      connection.check().then(() => location.reload(), () => {});
       return;
     }
     this.save();

@@ -30,9 +30,9 @@
         body: entry.querySelector(".inbox-prompt").textContent,
         tag: entry.dataset.question,
       });
-      notification.addEventListener("click", () => {
+      notification.addEventListener("click", async () => {
         focus();
-        location.href = entry.querySelector("a").href;
+        if (await connection.check().catch(() => null)) location.href = entry.querySelector("a").href;
       });
     }
   }

@@ -424,6 +424,7 @@ class Review {
     const what = left ? `${this.decided.size.toLocaleString("en")} decisions, with ${left.toLocaleString("en")} items undecided` : `all ${this.count.toLocaleString("en")} decisions`;
     if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}${this.byOthers()}`, "Submit"))) return undefined;
     if (!(await connection.check().catch(() => null))) return showNotice(NOT_SUBMITTED, null, "error");
+    if (!this.queue.isEmpty) return showNotice("The review wasn’t submitted, because your last decision isn’t saved yet. Submit it again.", null, "error");
     const form = document.getElementById("review-submit");
     form.elements.seen.value = seen;
     form.setAttribute("aria-busy", "true");
@@ -436,8 +437,10 @@ class Review {
   }
 
   byOthers() {
-    if (this.changedByOthers.size) return ` Someone else has changed the decision on ${nameItems(this.changedByOthers)}.`;
-    return this.seen > this.seenAtStart + this.ownEntries ? " Someone else has saved decisions since you opened this page." : "";
+    // The page can't tell all changes from its summaries, so the list must not sound complete.
+    const known = this.changedByOthers.size ? `, including changes to ${nameItems(this.changedByOthers)}` : "";
+    const hasNews = known || this.seen > this.seenAtStart + this.ownEntries;
+    return hasNews ? ` Someone else has saved decisions since you opened this page${known}.` : "";
   }
 
   jump(input) {

@@ -32,7 +32,7 @@ function changeRowsInPlace(form) {
 function cancelSending(changes) {
   if (!changes.send) return;
   changes.send = null;
-  showNotice("Your answer wasn’t sent, because the form has changed. Check it, and send it again.");
+  showNotice(FORM_CHANGED, null, "error");
 }
 
 async function changeRows(form, button, changes) {
