@@ -113,7 +113,7 @@ def test_a_new_secret_must_be_entered_again_after_an_outage(broken: FaultySite) 
 def test_a_page_gets_its_proof_while_the_store_hangs(broken: FaultySite) -> None:
     link = broken.site.ask()
     [address] = re.findall(r'data-state="\.\.(.*?)"', broken.site.client.get(link.form_url).text)
-    broken.proxy.fail(matching(), Fault.delay(8))
+    broken.proxy.fail(matching(), Fault.delay(12), ALWAYS)
     state = broken.site.client.get(address).json()
     assert state["proof"]
     assert not state["status"]

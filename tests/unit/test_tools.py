@@ -335,6 +335,22 @@ def test_a_restart_keeps_the_answer_to_a_repeat_if_the_rule_fails_again(attempt:
     assert len(asked) == 1
 
 
+def test_a_restart_keeps_the_answer_to_an_identical_call_after_a_repeat(attempt: Attempt) -> None:
+    errors = [hitl.Invalid("Not yet.")]
+
+    def when(**_: object) -> bool:
+        if errors:
+            raise errors.pop()
+        return True
+
+    bank = Bank(when=when)
+    with answers({"refund": in_turn(True, declined("No."))}):
+        with attempt():
+            _, *results = (bank.refund("A", 50) for _ in range(3))
+        with attempt():
+            assert [bank.refund("A", 50) for _ in range(2)] == results
+
+
 def test_an_edit_cannot_change_the_key_of_a_call() -> None:
     bank = Bank(key=lambda account, **_: {"A": 1, "B": 2}[account])
     replies = in_turn(rejected(edited(account="B")), rejected(edited(account="unknown")), edited(amount=7))

@@ -63,11 +63,13 @@ class Attempt:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
         uncertain_calls: The hashes of tool calls that were started before, but have no result.
+        repeated_calls: The hashes of tool calls that took the place of their retry in an earlier attempt.
     """
 
     earlier: RequestHistory = field(default_factory=RequestHistory)
     sections: dict[str, str] = field(default_factory=dict)
     uncertain_calls: set[str] = field(default_factory=set)
+    repeated_calls: set[str] = field(default_factory=set)
     is_report_outdated: bool = False
     is_saving_report: bool = False
     _counts: Counter[tuple[str, ...]] = field(default_factory=Counter)

@@ -77,7 +77,7 @@ class ToolCall:
             raise
         finally:
             if self._repeats:  # An agent that replays its recorded steps makes the repeat, too.
-                self._attempt.uncertain_calls.add(self._content)
+                self._attempt.repeated_calls.add(self._content)
 
     async def _start(self) -> inspect.BoundArguments | None:
         self._links = await self._retry(self._runtime.service.links)
@@ -176,6 +176,11 @@ class ToolCall:
 
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
         self._may_have_run = earlier is not None or self._content in self._attempt.uncertain_calls
+        if self._content in self._attempt.repeated_calls:
+            # A question that was asked without the warning must stay the same, or its answer would be lost.
+            if not await self._has(self._id, "asked"):
+                await self._create(f"{self._id}/warned", Record(nonce=new_nonce()))
+            self._may_have_run |= await self._has(self._id, "warned")
         decided_by, request_id = await self._decider(), None
         edits: dict[str, Any] = {}
         if decided_by == "person":

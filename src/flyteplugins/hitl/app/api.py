@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from datetime import datetime
 from http import HTTPStatus
 from typing import Any, Literal
@@ -39,7 +40,7 @@ from .state import (
 router = APIRouter()
 
 _TURN_SECONDS = 2.0  # A page needs the proof soon, even without the status.
-_READ_SECONDS = 3.5  # Two reads and the turn must take less than the 10 seconds that a page waits.
+_STATE_SECONDS = 8.0  # A page waits for 10.
 
 
 class AnswerCheck(BaseModel):
@@ -225,12 +226,13 @@ async def state_for_page(
     token = await token_of_key(http_request, request_id, key, STATE)
     proof = proof_of_app(token, http_request)
     state = state_of(http_request)
+    reply_by = time.monotonic() + _STATE_SECONDS
     try:
         admit(http_request, request_id)
         await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))
-        request = await with_timeout(_READ_SECONDS, state.service.request(request_id))
+        request = await with_timeout(reply_by - time.monotonic(), state.service.request(request_id))
         reading = _read_state(state, request, submission, is_brief=True)
-        response, check, current = await with_timeout(_READ_SECONDS, reading)
+        response, check, current = await with_timeout(reply_by - time.monotonic(), reading)
     except (StoreError, TooManyRequests, asyncio.TimeoutError):
         return PageState(proof=proof)
     if response is None and state.ended_runs is not None:

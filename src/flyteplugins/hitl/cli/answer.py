@@ -131,7 +131,7 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
         if any(outcome is not None and outcome.channel not in (Channel.CLI, Channel.TERMINAL) for outcome in outcomes):
             raise InvalidParameter(
                 f"An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
-                f"`flyte hitl show {request.request_id}`, and answer with that ID."
+                f"`flyte hitl show {request.request_id}`, and answer with that full ID."
             )
 
 

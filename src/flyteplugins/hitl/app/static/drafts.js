@@ -98,9 +98,11 @@ class Draft {
   discard() {
     if (!this.fill(this.blank)) {
       // The page has other rows or files than before, so load it again.
-      this.blank = this.entries;
-      this.save();
-      connection.check().then(() => location.reload(), () => {});
+      connection.check().then(() => {
+        this.blank = this.entries;
+        this.save();
+        location.reload();
+      }, () => {});
       return;
     }
     this.save();

@@ -23,7 +23,7 @@ function showSaved(pending, isAway, isClosed) {
 
 // Why a review can't be submitted yet.
 function undecidedText(left, count) {
-  return `${left.toLocaleString("en")} of ${count.toLocaleString("en")} ${left === 1 ? "item is" : "items are"} undecided. Decide on the rest first.`;
+  return `${left.toLocaleString("en")} of ${count.toLocaleString("en")} ${count === 1 ? "item" : "items"} ${left === 1 ? "is" : "are"} undecided. Decide on the rest first.`;
 }
 
 // Announces a change to screen readers.

@@ -265,7 +265,7 @@ function waitForUploads(form) {
     event.stopImmediatePropagation();
     showNotice(uploadsWhere(isUnderWay).length
       ? "A file is still uploading. Wait until it’s done, or cancel the upload."
-      : "A file wasn’t uploaded. Try again, or remove it. Then send your answer.");
+      : "A file wasn’t uploaded. Try again, or remove it. Then send your answer.", null, "error");
   }, true);
   addEventListener("beforeunload", (event) => {
     if (uploadsWhere(isUnderWay).length) event.preventDefault();
