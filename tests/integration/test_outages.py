@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
@@ -235,20 +234,6 @@ async def test_a_tool_call_is_not_asked_again_if_the_store_says_that_its_result_
         assert await pay() == "Paid"
 
     assert not [path for method, path in proxy.requests if method == "PUT"]
-
-
-async def test_a_tool_call_works_after_the_check_of_the_store_has_expired(
-    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    @hitl.requires_approval(when=lambda: False)
-    async def pay() -> str:
-        return "Paid"
-
-    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "5")
-    with entered(task_context(tmp_path)):
-        await pay()
-        await obstore.delete_async(open_store(os.environ["FLYTE_HITL_STORE"]), "checks/create-only.json")
-        assert await pay() == "Paid"
 
 
 @pytest.mark.parametrize("is_long", [False, True])

@@ -200,9 +200,6 @@ class Store:
         if self.backend.folder is not None:
             return
         content = await self.backend.get(_CHECK_PATH)
-        if content is None and self._is_checked:
-            with contextlib.suppress(StoreUnavailable):
-                await self._record_check()  # If a lifecycle rule has deleted it, the caller's next try works.
         if content is None or b'"create_only"' not in content:
             raise StoreUnavailable(f"The store {self.url} suddenly seems empty. Check that its server is running.")
 
