@@ -482,6 +482,21 @@ def test_the_dialog_names_decisions_that_others_have_changed(app: LocalApp, page
     expect(page.get_by_role("dialog")).to_contain_text("including changes to item 2.")
 
 
+def test_the_page_stays_on_an_item_until_its_rows_have_changed(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(2), list[str], initial=[["wrong", "right"]] * 2)
+    app.open(page, request)
+    ready(page)
+    held = hold(page, "**/edit*")
+    page.get_by_role("button", name="Remove").first.click()
+    wait_until_held(page, held, 1)
+    page.get_by_role("button", name="Save and continue").click()
+    page.get_by_role("button", name="Next").click()
+    expect(page.locator("#live")).to_contain_text("still changing")
+    held[0].continue_()
+    heading(page, 2, 2)
+    assert app.decisions(request) == {0: ["right"]}
+
+
 def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES, is_validated=True)
     save_decisions(app, request, dict(enumerate(INVOICES)))

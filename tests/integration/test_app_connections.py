@@ -157,6 +157,10 @@ def test_a_connection_can_be_reused_right_after_a_download(app: LocalApp) -> Non
         assert list(threads.map(download, range(4))) == [{200}] * 4
 
 
+def test_a_long_address_is_rejected(app: LocalApp) -> None:
+    assert httpx.get(f"{app.endpoint}/health?x={'x' * 9_000}", timeout=60).status_code == 400
+
+
 def test_oversized_head_is_rejected_even_if_it_arrives_at_once(app: LocalApp) -> None:
     sent = b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: %s\r\n\r\n" % (b"x" * 70_000)
     assert b"200 OK" not in reply_to(app, sent)

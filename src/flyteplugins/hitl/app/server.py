@@ -52,6 +52,7 @@ SILENT_SECONDS = 15.0
 _READING_PERIODS = 8  # A proxy may buffer megabytes of a download, and seems silent while a slow client reads them.
 
 _MAX_HEAD_BYTES = 64 * 1024
+_MAX_ADDRESS_BYTES = 8 * 1024  # As in nginx. A waiting request keeps several decoded copies.
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
 
@@ -111,6 +112,8 @@ class Connection(HttpToolsProtocol):
     def on_url(self, url: bytes) -> None:
         self._count(len(url), url.count(b"&") + url.count(b"/") + url.count(b"%") / _ESCAPES_PER_PART)
         super().on_url(url)
+        if len(self.url) > _MAX_ADDRESS_BYTES:
+            raise ValueError("the address is too long")
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self._count(len(name) + len(value), 1 + value.count(b";") + value.count(b"\\") / _ESCAPES_PER_PART)

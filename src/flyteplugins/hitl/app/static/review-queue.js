@@ -82,7 +82,8 @@ class ReviewQueue {
       } catch {
         return this.tryAgainLater();
       }
-      if (reply.status === 429 || reply.status >= 500) return this.tryAgainLater();
+      // A store that restarts may say that the review is missing.
+      if ([404, 429].includes(reply.status) || reply.status >= 500) return this.tryAgainLater();
       const result = await reply.json().catch(() => ({}));
       if (reply.status === 409 || reply.status === 410) return this.close(result.outcome);
       this.failures = 0;

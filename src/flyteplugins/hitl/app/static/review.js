@@ -163,7 +163,7 @@ class Review {
   }
 
   async show(number, { isQuiet = false, prefix = "" } = {}) {
-    if (number < 0 || number >= this.count) return;
+    if (number < 0 || number >= this.count || (number !== this.number && this.mustWaitForRows())) return;
     this.wanted = number;
     if (!this.items.has(number)) {
       try {
@@ -183,6 +183,13 @@ class Review {
     clearTimeout(this.addressTimer);
     this.addressTimer = setTimeout(() => this.keepInAddress(), 300);
     if (!isQuiet) announce(`${prefix}Item ${number + 1} of ${this.count}: ${this.items.get(number).title}`);
+  }
+
+  // A change to the rows of a form would be lost if the page left it before the app has replied.
+  mustWaitForRows() {
+    const isBusy = Boolean(this.place.querySelector('form[aria-busy="true"]'));
+    if (isBusy) showNotice("The form is still changing. Try again in a moment.");
+    return isBusy;
   }
 
   keepInAddress() {
@@ -409,6 +416,7 @@ class Review {
   }
 
   async submit() {
+    if (this.mustWaitForRows()) return undefined;
     hideNotice();
     await this.queue.flush();
     if (this.queue.isClosed) return this.showClosed();
