@@ -351,6 +351,26 @@ def test_a_restart_keeps_the_answer_to_an_identical_call_after_a_repeat(attempt:
             assert [bank.refund("A", 50) for _ in range(2)] == results
 
 
+def test_an_answer_counts_if_the_rule_fails_once_after_a_restart(attempt: Attempt) -> None:
+    errors: list[Exception] = []
+
+    def when(**_: object) -> bool:
+        if errors:
+            raise errors.pop()
+        return True
+
+    bank = Bank(when=when)
+    with answers({"refund": in_turn(declined("No."), True)}):
+        with attempt():
+            first = bank.refund("A", 50)
+        errors.append(ConnectionError())
+        with attempt():
+            with pytest.raises(ConnectionError):
+                bank.refund("A", 50)
+            assert bank.refund("A", 50) == first
+    assert not bank.paid
+
+
 def test_an_edit_cannot_change_the_key_of_a_call() -> None:
     bank = Bank(key=lambda account, **_: {"A": 1, "B": 2}[account])
     replies = in_turn(rejected(edited(account="B")), rejected(edited(account="unknown")), edited(amount=7))

@@ -50,6 +50,7 @@ class ToolCall:
         self.result: Any = None
         self._tool = tool
         self._may_have_run = False
+        self._needs_person = False
         self._was_asked = False
         self._repeats: list[int] = []  # The numbers of later calls that this one has taken. See `_find_number`.
         self._changes: dict[str, Any] = {}
@@ -108,8 +109,14 @@ class ToolCall:
             if not is_answer and self._repeats:
                 self._give_back_numbers()  # It has failed again, so the caller will repeat it again.
             elif not is_answer and not isinstance(error, StoreError):
-                await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
+                await self._record_failure()
             raise
+
+    async def _record_failure(self) -> None:
+        if self._needs_person or not await self._has(self._id, "asked"):
+            await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
+        else:  # The caller's retry needs this number, to find the question from before the restart.
+            self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
 
     async def _find_number(self) -> None:
         """If this call failed in an earlier attempt and the caller repeated it, continues as that repeat.
@@ -184,6 +191,7 @@ class ToolCall:
         decided_by, request_id = await self._decider(), None
         edits: dict[str, Any] = {}
         if decided_by == "person":
+            self._needs_person = True
             event = await self._ask(number, earlier)
             request_id, self._was_asked = event.request_id, True
             decided_by, edits = await self._wait(event)
