@@ -290,7 +290,7 @@ def test_one_upload_cannot_make_a_huge_answer(site: Site) -> None:
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_long_field_name_of_an_upload_uses_little_memory(site: Site) -> None:
     link, before = site.ask(), reset_peak_memory(site)
-    query = {"token": link.token, "field": "x." * 25_000}
+    query = {"token": link.token, "field": "x." * 4_000}  # A longer address is rejected.
     parse_problem(site.client.post(f"/upload/{link.request_id}", params=query), 422)
     assert memory_of(site) - before < 50 * MB
 

@@ -226,4 +226,4 @@ async def test_a_long_answer_is_shortened(service: Service, in_task: Path) -> No
     link = await link_to(service, question(list[str]))
     await show_in_report(link, await answer_request(service, link.request, ["x" * 100] * 1_000))
 
-    assert 5_000 < (await asyncio.to_thread(in_task.read_text)).count("x") < 20_000
+    assert 5_000 < tab().count("x") < 20_000

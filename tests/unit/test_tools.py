@@ -360,7 +360,7 @@ def test_an_answer_counts_if_the_rule_fails_once_after_a_restart(attempt: Attemp
         return True
 
     bank = Bank(when=when)
-    with answers({"refund": in_turn(declined("No."), True)}):
+    with answers({"refund": declined("No.")}) as asked:
         with attempt():
             first = bank.refund("A", 50)
         errors.append(ConnectionError())
@@ -368,7 +368,7 @@ def test_an_answer_counts_if_the_rule_fails_once_after_a_restart(attempt: Attemp
             with pytest.raises(ConnectionError):
                 bank.refund("A", 50)
             assert bank.refund("A", 50) == first
-    assert not bank.paid
+    assert len(asked) == 1
 
 
 def test_an_edit_cannot_change_the_key_of_a_call() -> None:

@@ -271,7 +271,9 @@ class Review {
     this.queue.put(number, entries);
     this.note(number, entries);
     this.queue.schedule();
+    this.deciding = number; // Its errors go into its form.
     await this.queue.flush();
+    this.deciding = null;
     if (this.problem && this.problem.number === number) {
       this.undoStack.pop();
       return showProblem(form, this.problem);
@@ -409,7 +411,7 @@ class Review {
     this.draw();
     this.seen = 0;
     this.refresh();
-    if (changes.length !== 1 || changes[0][0] !== this.number) {
+    if (changes.length !== 1 || changes[0][0] !== this.deciding) {
       const what = changes.length === 1 ? `Item ${changes[0][0] + 1} wasn’t` : `${changes.length} decisions weren’t`;
       showNotice(`${what} saved. ${problem.errors?.[0]?.reason ?? problem.detail ?? "Try again."}`, null, "error");
     }
