@@ -62,6 +62,17 @@ def is_large(amount: Decimal, **_: object) -> bool:
     return amount > 100
 
 
+def failing_rule(errors: list[Exception], *, needs_person: bool = True) -> Callable[..., bool]:
+    """A function for `when=` that raises each of the errors once."""
+
+    def when(**_: object) -> bool:
+        if errors:
+            raise errors.pop()
+        return needs_person
+
+    return when
+
+
 def test_edits_are_validated_and_reported_to_the_model() -> None:
     bank = Bank(when=is_large)
     replies = in_turn(rejected(edited(amount=-1)), rejected(edited(amount=6000)), edited(amount="20.50"))
@@ -273,13 +284,7 @@ def test_a_call_that_was_repeated_after_its_rule_failed_runs_once(
     attempt: Attempt, error: Exception, needs_person: bool
 ) -> None:
     errors = [error, error]
-
-    def when(**_: object) -> bool:
-        if errors:
-            raise errors.pop()
-        return needs_person
-
-    bank = Bank(when=when)
+    bank = Bank(when=failing_rule(errors, needs_person=needs_person))
     with answers({"refund": in_turn(True, False) if needs_person else False}) as asked:
         with attempt():
             for _ in range(2):
@@ -319,13 +324,7 @@ def test_a_call_that_was_repeated_after_its_argument_was_rejected_runs_once(atte
 
 def test_a_restart_keeps_the_answer_to_a_repeat_if_the_rule_fails_again(attempt: Attempt) -> None:
     errors: list[Exception] = []
-
-    def when(**_: object) -> bool:
-        if errors:
-            raise errors.pop()
-        return True
-
-    bank = Bank(when=when)
+    bank = Bank(when=failing_rule(errors))
     with answers({"refund": declined("No.")}) as asked:
         for _ in range(2):
             with attempt():
@@ -336,14 +335,8 @@ def test_a_restart_keeps_the_answer_to_a_repeat_if_the_rule_fails_again(attempt:
 
 
 def test_a_restart_keeps_the_answer_to_an_identical_call_after_a_repeat(attempt: Attempt) -> None:
-    errors = [hitl.Invalid("Not yet.")]
-
-    def when(**_: object) -> bool:
-        if errors:
-            raise errors.pop()
-        return True
-
-    bank = Bank(when=when)
+    errors: list[Exception] = [hitl.Invalid("Not yet.")]
+    bank = Bank(when=failing_rule(errors))
     with answers({"refund": in_turn(True, declined("No."))}):
         with attempt():
             _, *results = (bank.refund("A", 50) for _ in range(3))
@@ -353,13 +346,7 @@ def test_a_restart_keeps_the_answer_to_an_identical_call_after_a_repeat(attempt:
 
 def test_an_answer_counts_if_the_rule_fails_once_after_a_restart(attempt: Attempt) -> None:
     errors: list[Exception] = []
-
-    def when(**_: object) -> bool:
-        if errors:
-            raise errors.pop()
-        return True
-
-    bank = Bank(when=when)
+    bank = Bank(when=failing_rule(errors))
     with answers({"refund": declined("No.")}) as asked:
         with attempt():
             first = bank.refund("A", 50)

@@ -197,11 +197,20 @@ class Backend:
         """
         if self.folder is None and "status code" in str(error) and not _NO_SUCH_OBJECT.search(str(error)):
             # A listing fails on a 404, so its result can be trusted.
-            async for page in obstore.list(self.store, prefix=path.rpartition("/")[0], offset=path[:-1]):
-                if any(entry["path"] == path for entry in page):
-                    raise GenericError("Its server replied 404, although the object exists.")
-                if page[-1]["path"] > path:
-                    break
+            size = await self._listed_size(path)
+            if size is not None:
+                raise GenericError("Its server replied 404, although the object exists.")
+
+    async def listed_size(self, path: str) -> int | None:
+        """The size of an object in a bucket's listing, or `None` if it isn't listed."""
+        return await self.retry(partial(self._listed_size, path), "read", path)
+
+    async def _listed_size(self, path: str) -> int | None:
+        async for page in obstore.list(self.store, prefix=path.rpartition("/")[0], offset=path[:-1]):
+            for entry in page:
+                if entry["path"] >= path:
+                    return entry["size"] if entry["path"] == path else None
+        return None
 
     async def confirm(self, path: str) -> None:
         """Makes an existing object durable. Only a local folder needs it; see `LocalFolder.confirm`."""

@@ -182,13 +182,7 @@ class Store:
         if self.backend.folder is not None or (path == _CHECK_PATH and not self._is_checked):
             return
         # Reading it again isn't enough, because a gateway may only reply to some requests. But it can't fake a listing.
-        listed = None
-        async with contextlib.aclosing(self.backend.list_objects(path.rpartition("/")[0], path[:-1])) as entries:
-            async for entry in entries:
-                if entry["path"] >= path:
-                    listed = entry["path"], entry["size"]
-                    break
-        if listed != (path, len(content)):
+        if await self.backend.listed_size(path) != len(content):
             shown = self.backend.display_path(path)
             raise StoreUnavailable(f"The store sent something else instead of {shown}. Check that its server is up.")
 

@@ -24,6 +24,7 @@ from ..errors import FieldError, InvalidAnswer, StoreError, TooManyRequests
 from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
 from .state import (
+    PROOF_SECONDS,
     AppState,
     ResponsePath,
     SubmissionNumber,
@@ -40,7 +41,6 @@ from .state import (
 router = APIRouter()
 
 _TURN_SECONDS = 2.0  # A page needs the proof soon, even without the status.
-_STATE_SECONDS = 8.0  # A page waits for 10.
 
 
 class AnswerCheck(BaseModel):
@@ -226,7 +226,7 @@ async def state_for_page(
     token = await token_of_key(http_request, request_id, key, STATE)
     proof = proof_of_app(token, http_request)
     state = state_of(http_request)
-    reply_by = time.monotonic() + _STATE_SECONDS
+    reply_by = time.monotonic() + PROOF_SECONDS
     try:
         admit(http_request, request_id)
         await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))

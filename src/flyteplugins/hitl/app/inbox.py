@@ -25,7 +25,7 @@ from .._storage.records import Request, Response
 from ..errors import AccessDenied, DamagedRecord, RequestNotFound, StoreError
 from .bodies import Access
 from .rendering import base_of, markup, render
-from .state import admit, proof_key_of_app, proof_of_app, responder_of, state_of, take_turn, turn
+from .state import PROOF_SECONDS, admit, proof_key_of_app, proof_of_app, responder_of, state_of, take_turn, turn
 
 router = APIRouter(default_response_class=HTMLResponse)
 
@@ -37,8 +37,6 @@ _SEARCH_FROM = 10  # The page has a search and filters if there are this many qu
 
 _NEXT_SECONDS = 0.5
 """How long to wait for the workflow's next question after an answer, before showing an empty inbox."""
-
-_STATE_SECONDS = 8.0  # A page waits for 10.
 
 _COOKIE = "flyte-hitl-browser"
 """A random value that encrypts the inbox's key in links to questions, because people copy and share those.
@@ -271,7 +269,7 @@ async def inbox_state(http_request: HttpRequest, scope: str = "", key: str = "",
 
     version = ""  # The page needs the proof soon, even if the store is down.
     with suppress(StoreError, asyncio.TimeoutError):
-        version = await with_timeout(_STATE_SECONDS, read())
+        version = await with_timeout(PROOF_SECONDS, read())
     return InboxState(proof=proof_of_app(expected, http_request), version=version)
 
 

@@ -333,6 +333,10 @@ FILES = "files"
 """The purpose of a key that only loads attachments."""
 
 
+PROOF_SECONDS = 8.0
+"""How long the store may delay a proof. A page gives up after 10 seconds."""
+
+
 def proof_key_of_app(token: str, connection: HTTPConnection) -> str:
     _, port = connection.scope.get("server") or (None, None)
     return proof_key(token, port)

@@ -120,19 +120,16 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
             f"With --idempotency-key, use the ID {request.request_id}. A name may mean the next question when you send "
             "the answer again."
         )
-    if Form(request.question.answer_schema).kind == "tool_call":
-        calls = [
-            each
-            for each in await session.service.requests_of(request.origin)
-            if each.question.name == request.question.name
-        ]
-        before = [each for each in calls if each.request_id != request.request_id][-1:]
-        outcomes = [await session.service.response(each) for each in before]
-        if any(outcome is not None and outcome.channel not in (Channel.CLI, Channel.TERMINAL) for outcome in outcomes):
-            raise InvalidParameter(
-                f"An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
-                f"`flyte hitl show {request.request_id}`, and answer with that full ID."
-            )
+    if Form(request.question.answer_schema).kind != "tool_call":
+        return
+    asked, name = await session.service.requests_of(request.origin), request.question.name
+    calls = [each for each in asked if each.question.name == name and each.request_id != request.request_id]
+    outcome = await session.service.response(calls[-1]) if calls else None
+    if outcome is not None and outcome.channel not in (Channel.CLI, Channel.TERMINAL):
+        raise InvalidParameter(
+            "An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
+            f"`flyte hitl show {request.request_id}`, and answer with that full ID."
+        )
 
 
 @command("cancel", "flyte hitl cancel deploy_model --reason 'Not needed anymore'")
