@@ -158,6 +158,18 @@ def test_serve_uses_another_port_if_its_port_is_taken(tmp_path: Path) -> None:
     assert f"Port {port} is in use, so the app listens on port {other}." in told
 
 
+def test_serve_protects_its_port_from_other_users(tmp_path: Path) -> None:
+    scripts = []
+    for _ in range(2):
+        with running_command("serve", "--store", str(tmp_path), "--port", "0") as app:
+            address = app.line(1)
+            scripts.append(re.findall(r"static/\w+/app.js", httpx.get(address, timeout=20).text))
+            with pytest.raises(OSError, match=r"in use|assign|not supported"):
+                socket.create_server(("::1", int(address.rpartition(":")[2])), family=socket.AF_INET6)
+
+    assert scripts[0] != scripts[1]
+
+
 def test_serve_reports_an_invalid_address(tmp_path: Path) -> None:
     done = hitl("serve", "--host", "203.0.113.1", store=str(tmp_path))
 

@@ -40,13 +40,13 @@ def create_app(
     *,
     settings: Settings | None = None,
     ended_runs: EndedRuns | None = None,
-    is_embedded: bool = False,
+    is_local: bool = False,
 ) -> FastAPI:
     """Creates the app for a store.
 
     Args:
         ended_runs: Closes the questions of ended Flyte runs when someone opens them. `None` leaves them open.
-        is_embedded: Whether the app runs inside a script.
+        is_local: See `AppState`.
     """
     app = _App(
         title="Human-in-the-loop events for Flyte",
@@ -66,7 +66,7 @@ def create_app(
         service=service,
         settings=settings or Settings.from_environment(),
         ended_runs=ended_runs,
-        is_embedded=is_embedded,
+        is_local=is_local,
     )
     app.mount("/static", StaticFiles(), name="static")
     return app

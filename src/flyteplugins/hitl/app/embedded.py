@@ -42,7 +42,7 @@ class EmbeddedApp:
     def __init__(self, service: Service, settings: Settings, preferred_port: int | None = None) -> None:
         self._service = service
         self._settings = settings
-        self._listener, self._reserved = _take_port(preferred_port)
+        self._listener, self._reserved = take_port(preferred_port)
         self.port: int = self._listener.getsockname()[1]
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
@@ -81,7 +81,7 @@ class EmbeddedApp:
         EmbeddedServer(self._service, self._settings, self._is_stopped).run([self._listener])
 
 
-def _take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
+def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     """Listens on a port on which no other user can get a browser's requests. Also returns what reserves it for IPv6."""
     with ExitStack() as unsafe:  # They stay open, so that the system doesn't offer the same port again.
         while True:
@@ -196,18 +196,15 @@ def _has_screen() -> bool:
     return sys.platform in ("darwin", "win32") or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY")))
 
 
-def listen(preferred_port: int | None, host: str = LOOPBACK) -> socket.socket:
-    """Binds the port right away, so that no other process can take it in the meantime."""
-    if preferred_port:
-        try:
-            return _bind(host, preferred_port)
-        except OSError:
-            if host != LOOPBACK:
-                raise
-    return _bind(host, 0)
+def listen(preferred_port: int | None) -> socket.socket:
+    """Binds a loopback port right away, so that no other process can take it in the meantime."""
+    try:
+        return bind(LOOPBACK, preferred_port or 0)
+    except OSError:
+        return bind(LOOPBACK, 0)
 
 
-def _bind(host: str, port: int) -> socket.socket:
+def bind(host: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     # asyncio only turns off Nagle's algorithm if the protocol is set. With it, replies take 40 ms longer.
     listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)

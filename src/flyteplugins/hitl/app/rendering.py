@@ -64,7 +64,7 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
         base=base_of(connection) if base is None else base,
         static_version=_static_version(connection),
         proof_key_of_app=lambda token: proof_key_of_app(token, connection),
-        script_port=lambda: connection.scope["server"][1] if state_of(connection).is_embedded else "",
+        local_port=lambda: connection.scope["server"][1] if state_of(connection).is_local else "",
         current_time=lambda: state_of(connection).service.clock.now().isoformat(),
         **variables,
     )
@@ -155,9 +155,9 @@ _PROCESS_VERSION = secrets.token_hex(6)
 
 
 def _static_version(connection: HTTPConnection) -> str:
-    # After a script has ended, another user on its port could put a script into the browser's cache for later pages.
+    # After a local app has stopped, another user on its port could put a script into the browser's cache.
     app = connection.scope.get("app")
-    return _PROCESS_VERSION if app and app.state.hitl.is_embedded else STATIC_VERSION
+    return _PROCESS_VERSION if app and app.state.hitl.is_local else STATIC_VERSION
 
 
 class StaticFiles:

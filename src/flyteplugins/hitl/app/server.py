@@ -306,7 +306,7 @@ class EmbeddedServer(_Server):
 
     def __init__(self, service: Service, settings: Settings, is_stopped: threading.Event) -> None:
         # Nobody signs in here, so a header with a name would come from the client itself.
-        app = create_app(service, settings=replace(settings, identity_header=None), is_embedded=True)
+        app = create_app(service, settings=replace(settings, identity_header=None), is_local=True)
         super().__init__(app)
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
         self._is_stopped = is_stopped
@@ -327,18 +327,25 @@ class EmbeddedServer(_Server):
 
 
 def serve(
-    service: Service | None, settings: Settings, listener: socket.socket, on_listening: Callable[[], None]
+    service: Service | None,
+    settings: Settings,
+    listener: socket.socket,
+    on_listening: Callable[[], None],
+    *,
+    is_local: bool,
 ) -> None:
     """Runs the app in this process until SIGTERM or SIGINT, then finishes open requests.
 
     Args:
         service: `None` runs an app that explains how to configure a store.
         on_listening: Called once the app accepts connections and handles signals.
+        is_local: See `AppState`.
     """
     if service is None:
         server = _StandaloneServer(_app_without_store())
     else:
-        server = _StandaloneServer(create_app(service, settings=settings, ended_runs=EndedRuns(service)), service)
+        app = create_app(service, settings=settings, ended_runs=EndedRuns(service), is_local=is_local)
+        server = _StandaloneServer(app, service)
 
     def stop(*_: object) -> None:
         server.should_exit = True

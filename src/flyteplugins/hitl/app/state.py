@@ -151,7 +151,7 @@ class AppState:
     Attributes:
         instance: An ID that `/health` returns, to distinguish this process from another one on the same port.
         ended_runs: Closes the questions of ended runs. `None` in the process of a workflow.
-        is_embedded: Whether the app runs inside a script.
+        is_local: Whether the app listens on a loopback port, which another user can take once the app has stopped.
         unconfirmed: The questions with an accepted answer whose sender hasn't loaded the page that confirms it. A
             script on a laptop ends as soon as it has its answer, and the app with it, so the app waits for these first.
     """
@@ -160,7 +160,7 @@ class AppState:
     settings: Settings
     instance: str = field(default_factory=lambda: secrets.token_hex(8))
     ended_runs: EndedRuns | None = None
-    is_embedded: bool = False
+    is_local: bool = False
     unconfirmed: set[str] = field(default_factory=set)
     limits: Limits = field(default_factory=Limits)
 

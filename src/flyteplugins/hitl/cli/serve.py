@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+from contextlib import ExitStack
 
 import rich_click as click
 
@@ -37,7 +38,8 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         settings = Settings.from_environment()
         url, source = find_store(store, settings)
         service = None if no_default_store and source == "default" else Service(open_store(url, settings))
-        listener = embedded.listen(port, host)
+        is_local = host in (embedded.LOOPBACK, "localhost")
+        listener, reserved = embedded.take_port(port) if is_local else (embedded.bind(host, port), ExitStack())
         actual_port = listener.getsockname()[1]
         if port not in (0, actual_port):
             server.logger.warning("Port %d is in use, so the app listens on port %d.", port, actual_port)
@@ -47,7 +49,8 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
             content = {"endpoint": address, "store": None if service is None else service.store.url}
             run_sync(print_message(json.dumps(content) if as_json else address))
 
-        server.serve(service, settings, listener, on_listening=print_address)
+        with reserved:
+            server.serve(service, settings, listener, on_listening=print_address, is_local=is_local)
     except HitlError as error:
         output.fail(error)
     except OSError as error:

@@ -114,11 +114,11 @@ async function isProof(proof, key, challenge) {
 // the app has proved that it's still the same. If that fails for an app on this machine, checks stop until the reader
 // returns to the page. Apps elsewhere come back, so checks continue.
 class Connection extends EventTarget {
-  constructor({ state, proofKey, scriptPort }) {
+  constructor({ state, proofKey, localPort }) {
     super();
     // Browsers use separate connections for requests without cookies. So a program that keeps the connection of a check
     // open until the script restarts never gets a request with the token. Proxies may need their cookies, though.
-    this.credentials = IS_LOCAL && location.port === scriptPort ? "omit" : "same-origin";
+    this.credentials = IS_LOCAL && location.port === localPort ? "omit" : "same-origin";
     this.address = new URL(state, location.href);
     this.proofKey = proofKey;
     this.isLost = false;
