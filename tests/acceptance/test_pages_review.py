@@ -521,6 +521,20 @@ def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> 
     assert not accessibility_faults(page)
 
 
+def test_a_reviewer_is_told_that_the_review_is_being_checked(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(texts(2), allow_partial=True, is_validated=True)
+    app.open(page, request)
+    ready(page)
+    httpx.post(
+        f"{app.endpoint}/review/submit", data={"request_id": request.request_id, "token": request.token, "seen": 0}
+    )
+    page.keyboard.press("y")
+    expect(page.locator(".review-saved")).to_contain_text("1 not saved yet. This review was submitted")
+    app.record_verdict(request, 0, ("value", "Decide on at least one."))
+    expect(page.locator(".review-saved")).to_have_text("All saved", timeout=30_000)
+    watched.faults.clear()  # The browser logs each 429.
+
+
 def test_a_closed_review_shows_the_decisions(app: LocalApp, page: Page) -> None:
     request = app.review(texts(250), initial=[True] * 250)
     app.answer(request, [number % 5 != 0 for number in range(250)])

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import html
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
 from urllib.parse import urljoin
 
 import httpx
@@ -13,7 +16,7 @@ from pydantic import SecretStr
 
 from tests.support.pages import check_security_headers, parse_page, parse_problem
 from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, Headers, matching
-from tests.support.sites import ALWAYS, FaultySite
+from tests.support.sites import ALWAYS, FaultySite, local_app
 
 
 def assert_unavailable(reply: httpx.Response) -> None:
@@ -41,6 +44,42 @@ def test_outage_returns_503_and_accepts_nothing(broken: FaultySite) -> None:
     assert link.request_id in log
     assert link.token not in log
     assert link.response_path.split(".")[1] not in log
+
+
+def test_a_review_can_be_sent_again_after_an_outage(broken: FaultySite) -> None:
+    link = broken.site.review(["a", "b"], allow_partial=True)
+    access = {"request_id": link.request_id, "token": link.token}
+    for path, fields in (("decide", {"item": "2", "value": "true"}), ("submit", {"seen": "1", "comment": "why"})):
+        broken.proxy.down()
+        failed = broken.site.client.post(f"/review/{path}", data=access | fields)
+        again = parse_page(failed)
+        broken.proxy.up()
+        assert broken.site.client.post(urljoin(str(failed.url), again.action), data=again.fields).status_code == 303
+    outcome = link.response()
+    assert (outcome.value, outcome.comment) == ([None, True], "why")
+
+
+def test_another_app_confirms_no_decision_during_a_submission(broken: FaultySite) -> None:
+    link = broken.site.review(["a"], allow_partial=True)
+    access = {"request_id": link.request_id, "token": link.token}
+    outcome, is_writing, may_write = matching("PUT", "/responses/"), threading.Event(), threading.Event()
+
+    def hold_outcome(method: str, path: str, headers: Headers) -> bool:
+        if outcome(method, path, headers):
+            is_writing.set()
+            may_write.wait(60)
+        return False
+
+    broken.proxy.fail(hold_outcome, Fault.reset())
+    with local_app(broken.site.store) as other, ThreadPoolExecutor(1) as thread:
+        other.clock.advance_to(datetime.now(timezone.utc))
+        submitted = thread.submit(broken.site.client.post, "/review/submit", data=access | {"seen": "0"})
+        assert is_writing.wait(60)
+        saved = httpx.post(f"{other.endpoint}/review/decide", data=access | {"item": "1", "value": "true"}, timeout=60)
+        may_write.set()
+        assert submitted.result().status_code == 303
+    assert link.wait() == [None]
+    assert saved.status_code == 429
 
 
 def test_form_can_be_sent_again_after_an_outage(broken: FaultySite) -> None:

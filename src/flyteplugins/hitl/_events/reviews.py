@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import accumulate, islice
 from operator import attrgetter
 from typing import TYPE_CHECKING
@@ -40,6 +40,7 @@ from .._storage.records import (
     Review,
     RowOrigins,
     Snapshot,
+    Submitting,
     canonical_json,
 )
 from .._storage.store import Store, new_nonce, reserve_memory
@@ -51,6 +52,7 @@ from ..errors import (
     InvalidAnswer,
     RequestNotFound,
     ReviewMoved,
+    StoreError,
     TooManyRequests,
 )
 from .answers import Check, Submission, nonce_for, parse_value
@@ -69,6 +71,9 @@ DECISION_LIMITS = (
 
 _MAX_ROWS_BYTES = 1024 * 1024  # Enough for a few lists in each of 10,000 decisions.
 _ITEMS_AT_ONCE = 500
+
+_SUBMITTING_TTL = timedelta(seconds=15)
+"""How long a submission may still arrive after its app has crashed, or its write has timed out."""
 
 
 async def similar_items(service: Service, request: Request, number: int) -> Sequence[int]:
@@ -119,12 +124,15 @@ async def save_decisions(
     batch = await in_thread(_within_limits, request, await service.progress.review_state(request.request_id), batch)
     state = await service.progress.add(request.request_id, batch)
     # If the review was closed meanwhile, these decisions may not be part of the outcome, so don't confirm them.
+    submitting = await service.store.read(_submitting_path(request.request_id), Submitting)
     latest = await service.latest_check(request)
     await service.check_open(request)
     if latest is not None and latest.is_open:
         raise TooManyRequests(
             "This review was submitted, and the workflow is checking it. Later decisions only count if it's rejected."
         )
+    if submitting is not None and abs(service.clock.now() - submitting.started_at) < _SUBMITTING_TTL:
+        raise TooManyRequests("This review is being submitted. Later decisions only count if that fails.")
     return state
 
 
@@ -147,25 +155,47 @@ async def submit_review(
         InvalidAnswer: Some items are undecided, but all decisions are required.
     """
     await service.authorize(request, credentials)
-    state = await service.progress.review_state(request.request_id)
     review = review_of(request)
-    if state.number != seen and await service.response(request) is None:
-        raise ReviewMoved(
-            f"Someone else made decisions on “{request.question.name}” since you last looked, so nothing was "
-            "submitted. This page now shows all decisions. Check them, and submit again."
+    async with _submitting(service, request):
+        state = await service.progress.review_state(request.request_id)
+        if state.number != seen and await service.response(request) is None:
+            raise ReviewMoved(
+                f"Someone else made decisions on “{request.question.name}” since you last looked, so nothing was "
+                "submitted. This page now shows all decisions. Check them, and submit again."
+            )
+        left = review.count - len(state.decided)
+        if left and not review.allow_partial:
+            raise InvalidAnswer(FieldError(field="value", reason=undecided_message(left, review.count)))
+        submission = Submission(
+            value=[state.decided.get(number) for number in range(review.count)],
+            rows=await in_thread(state.answer_rows),
+            channel=Channel.FORM,
+            comment=comment,
+            responder=responder,
+            idempotency_key=idempotency_key,
         )
-    left = review.count - len(state.decided)
-    if left and not review.allow_partial:
-        raise InvalidAnswer(FieldError(field="value", reason=undecided_message(left, review.count)))
-    submission = Submission(
-        value=[state.decided.get(number) for number in range(review.count)],
-        rows=await in_thread(state.answer_rows),
-        channel=Channel.FORM,
-        comment=comment,
-        responder=responder,
-        idempotency_key=idempotency_key,
-    )
-    return await service.answer(request, credentials, submission)
+        return await service.answer(request, credentials, submission)
+
+
+@asynccontextmanager
+async def _submitting(service: Service, request: Request) -> AsyncIterator[None]:
+    """Tells other apps not to confirm decisions while the block runs.
+
+    They write a decision and then read this marker. The block reads the decisions after the marker is written. So
+    either the block sees the decision, or they see the marker.
+    """
+    path, now = _submitting_path(request.request_id), await service.now()
+    await service.store.overwrite(path, Submitting(nonce=new_nonce(), request_id=request.request_id, started_at=now))
+    may_arrive = False
+    try:
+        yield
+    except StoreError:
+        may_arrive = True
+        raise
+    finally:
+        if not may_arrive:
+            with suppress(StoreError):
+                await service.store.delete(path)
 
 
 async def changed_suggestions(service: Service, request: Request, response: Response) -> tuple[Change, ...]:
@@ -535,6 +565,10 @@ class Progress:
 
 def _batch_path(request_id: str, number: int) -> str:
     return f"progress/{request_id}/{number:08d}.json"
+
+
+def _submitting_path(request_id: str) -> str:
+    return f"submitting/{request_id}.json"
 
 
 def _snapshot_path(request_id: str, number: int) -> str:

@@ -42,7 +42,7 @@ from ..errors import (
     StoreUnavailable,
     TooManyRequests,
 )
-from .bodies import DecisionBody, FormAttempt, FormBody
+from .bodies import DecisionBody, FormAttempt, FormBody, ReviewForm
 from .inbox import inbox_query
 from .rendering import markup, render
 from .state import state_of
@@ -225,11 +225,10 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
             return await outcome_page(
                 http_request, request, error.response, error=error.public_detail, sent=sent, status=error.status
             )
-        # Reviews store decisions as they are made, so nothing is lost.
         is_review = request is not None and request.question.review is not None
         if request is not None and isinstance(error, InvalidAnswer) and not is_review:
             return await form_page(http_request, request, body, error.errors, status=error.status)
-        if isinstance(error, (StoreUnavailable, TooManyRequests)) and not is_review:
+        if isinstance(error, (StoreUnavailable, TooManyRequests)):
             secrets = (
                 frozenset() if request is None else await in_thread(form_to_fill(request).secret_names, body.entries)
             )
@@ -244,6 +243,7 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
         error.status,
         error=error,
         typed=typed,
+        action="/".join(http_request.url.path.split("/")[-2:]) if isinstance(typed, ReviewForm) else "submit",
         uploads=uploads,
         to_inbox=inbox_query(http_request),
     )

@@ -335,6 +335,7 @@ async def _items_of_page(http_request: HttpRequest, request: Request, page: int)
 
 async def _read(http_request: HttpRequest) -> tuple[ReviewForm, Request]:
     body = await read_form_as(ReviewForm, http_request)
+    http_request.state.attempt = FormAttempt(body=body)
     request = await state_of(http_request).service.authorized_request(body.request_id, body.page_credentials)
     review_of(request)
     http_request.state.attempt = FormAttempt(body=body, request=request)

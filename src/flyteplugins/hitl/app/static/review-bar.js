@@ -13,10 +13,11 @@ function showCount(decided, count, allowPartial) {
   reason.textContent = isShort ? undecidedText(left, count) : "";
 }
 
-function showSaved(pending, isAway, isClosed) {
+function showSaved(pending, isAway, isClosed, reason) {
   const saved = document.getElementById("review-saved");
   saved.dataset.state = isAway || isClosed ? "away" : pending ? "sending" : "kept";
   if (isClosed) saved.textContent = `${pending.toLocaleString("en")} not saved`;
+  else if (reason) saved.textContent = `${pending.toLocaleString("en")} not saved yet. ${reason}`;
   else if (isAway) saved.textContent = `Offline: ${pending.toLocaleString("en")} on this device`;
   else saved.textContent = pending ? "Saving…" : "All saved";
 }

@@ -5,7 +5,8 @@ const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
 
 class ReviewQueue {
-  // `on` has callbacks for the results: `kept`, `refused`, `closed`, and `state` with the number of unsaved decisions.
+  // `on` has callbacks for the results: `kept`, `refused`, `closed`, and `state` with the number of unsaved decisions
+  // and why they have to wait.
   constructor({ request, token, queue }, address, on) {
     this.request = request;
     this.token = token;
@@ -16,6 +17,7 @@ class ReviewQueue {
     this.sending = null;
     this.left = [];
     this.failures = 0;
+    this.reason = null; // Why the app can't save decisions right now, if it has said so.
     this.isClosed = false;
     this.isFinal = false;
     this.timer = null;
@@ -83,10 +85,12 @@ class ReviewQueue {
         return this.tryAgainLater();
       }
       // A store that restarts may say that the review is missing.
-      if ([404, 429].includes(reply.status) || reply.status >= 500) return this.tryAgainLater();
+      if (reply.status === 404 || reply.status >= 500) return this.tryAgainLater();
       const result = await reply.json().catch(() => ({}));
+      if (reply.status === 429) return this.tryAgainLater(result.detail);
       if (reply.status === 409 || reply.status === 410) return this.close(result.outcome);
       this.failures = 0;
+      this.reason = null;
       // Only now, because a progress reply that arrived in the meantime may not include this batch.
       const batch = this.sending;
       this.sending = null;
@@ -131,7 +135,8 @@ class ReviewQueue {
     return { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), keepalive };
   }
 
-  tryAgainLater() {
+  tryAgainLater(reason = null) {
+    this.reason = reason;
     this.sending.mayBeSaved = true;
     this.failures += 1;
     this.report();
@@ -206,6 +211,6 @@ class ReviewQueue {
   }
 
   report() {
-    this.on.state(this.pending.size, this.failures > 0, this.isClosed);
+    this.on.state(this.pending.size, this.failures > 0, this.isClosed, this.reason);
   }
 }

@@ -422,7 +422,7 @@ class Review {
     hideNotice();
     await this.queue.flush();
     if (this.queue.isClosed) return this.showClosed();
-    if (!this.queue.isEmpty) return showNotice(NOT_SUBMITTED, null, "error");
+    if (!this.queue.isEmpty) return showNotice(this.queue.reason ? `The review wasn’t submitted. ${this.queue.reason}` : NOT_SUBMITTED, null, "error");
     await this.refresh();
     const { seen } = this; // Later changes are hidden by the dialog, so the app must reject them.
     const left = this.count - this.decided.size;
