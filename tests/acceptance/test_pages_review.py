@@ -535,6 +535,44 @@ def test_a_reviewer_is_told_that_the_review_is_being_checked(app: LocalApp, page
     watched.faults.clear()  # The browser logs each 429.
 
 
+@pytest.mark.parametrize(
+    ("button", "slow_call"), [("Save and continue", "**/review/progress"), ("Submit", "**/progress?*")]
+)
+def test_a_late_reply_does_not_interrupt_typing(app: LocalApp, page: Page, button: str, slow_call: str) -> None:
+    request = app.review(INVOICES[:1], Invoice, initial=INVOICES[:1])
+    save_decisions(app, request, {0: INVOICES[0]})
+    app.open(page, request)
+    ready(page)
+    held = hold(page, slow_call)
+    page.get_by_role("button", name=button).first.click()
+    wait_until_held(page, held, 1)
+    page.get_by_label("Customer").fill("Firm and")
+    for route in held:
+        route.continue_()
+    if button == "Submit":
+        expect(page.locator("#live")).to_contain_text("wasn’t submitted")
+    all_kept(page)
+    page.keyboard.type(" sons and daughters")
+
+    expect(page.get_by_label("Customer")).to_have_value("Firm and sons and daughters")
+
+
+def test_the_decision_on_another_item_is_not_applied_to_similar_items(app: LocalApp, page: Page) -> None:
+    request = app.review(["cat", "dog", "cat"], str, initial=["Cat", "Dog", "?"])
+    save_decisions(app, request, {0: "Cat"})
+    page.goto(f"{app.link(request).url}&item=1")
+    ready(page)
+    held = hold(page, "**/like?*")
+    page.get_by_role("button", name="Apply to similar items").click()
+    wait_until_held(page, held, 1)
+    page.get_by_role("button", name="Next").click()
+    heading(page, 2, 3)
+    held[0].continue_()
+
+    expect(page.locator("#live")).to_contain_text("wasn’t applied")
+    expect(page.get_by_role("dialog")).to_be_hidden()
+
+
 def test_a_closed_review_shows_the_decisions(app: LocalApp, page: Page) -> None:
     request = app.review(texts(250), initial=[True] * 250)
     app.answer(request, [number % 5 != 0 for number in range(250)])

@@ -109,7 +109,7 @@ function isTypedIn(form, saved) {
 }
 
 // Shows validation errors in a form.
-function showProblem(form, { errors, detail }) {
+function showProblem(form, { errors, detail }, takesFocus) {
   form.querySelector(".notice")?.remove();
   const notice = document.createElement("div");
   notice.className = "notice notice-error";
@@ -128,5 +128,5 @@ function showProblem(form, { errors, detail }) {
   }
   notice.append(title, list);
   form.prepend(notice);
-  (form.querySelector('[aria-invalid="true"]') || form.querySelector("input:not([type=hidden]), select, textarea"))?.focus();
+  if (takesFocus) (form.querySelector('[aria-invalid="true"]') || form.querySelector("input:not([type=hidden]), select, textarea"))?.focus();
 }

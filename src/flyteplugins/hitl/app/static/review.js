@@ -29,6 +29,7 @@ class Review {
     this.withOwnSummary = new Set();
     this.items = new ReviewItems(this.count, (parameters) => this.address("items", parameters), () => this.list.drawSoon());
     this.undoStack = [];
+    this.actions = 0; // Counts what the reviewer does. See `isIdleDuring`.
     this.body = document.getElementById("review-body");
     this.place = document.getElementById("review-form");
     this.forms = this.isChoice ? null : new ReviewForms(this.place, this.number);
@@ -96,6 +97,17 @@ class Review {
       this.show(Number(link.dataset.item) - 1);
     });
     document.addEventListener("keydown", (event) => pressKey(this, event));
+    for (const kind of ["pointerdown", "keydown", "input"]) {
+      document.addEventListener(kind, (event) => { if (!event.repeat && event.target.closest("input, textarea, select")) this.actions += 1; }, true);
+    }
+  }
+
+  // Waits for the app, and returns whether the reviewer did nothing meanwhile. Otherwise, the page must not move the
+  // focus or open a dialog, because the rest of a sentence would press buttons and trigger shortcuts.
+  async isIdleDuring(work) {
+    const { actions } = this;
+    await work;
+    return actions === this.actions;
   }
 
   // Loads the decisions so far, including those of others. The reply is short if nothing changed.
@@ -164,6 +176,7 @@ class Review {
 
   async show(number, { isQuiet = false, prefix = "" } = {}) {
     if (number < 0 || number >= this.count || (number !== this.number && this.mustWaitForRows())) return;
+    if (number !== this.wanted) this.actions += 1;
     this.wanted = number;
     if (!this.items.has(number)) {
       try {
@@ -260,8 +273,8 @@ class Review {
     const number = this.number;
     if (submitter && submitter.name === "withdraw") {
       this.remember([[number, this.forms ? this.forms.saved : this.entriesBefore(number)]]);
-      await this.change([[number, null]]);
-      return this.show(number, { prefix: "Cleared. " });
+      await this.change([[number, null]], number, "Cleared. ");
+      return undefined;
     }
     if (this.isChoice) return this.choose(submitter.value);
     const entries = entriesOf(form);
@@ -272,13 +285,13 @@ class Review {
     this.note(number, entries);
     this.queue.schedule();
     this.deciding = number; // Its errors go into its form.
-    await this.queue.flush();
+    const isIdle = await this.isIdleDuring(this.queue.flush());
     this.deciding = null;
     if (this.problem && this.problem.number === number) {
       this.undoStack.pop();
-      return showProblem(form, this.problem);
+      return showProblem(form, this.problem, isIdle);
     }
-    return this.goOn(number, "Saved. ");
+    return isIdle ? this.goOn(number, "Saved. ") : this.draw();
   }
 
   choose(key) {
@@ -300,6 +313,7 @@ class Review {
   }
 
   put(changes) {
+    this.actions += 1;
     for (const [number, entries] of changes) {
       this.queue.put(number, entries);
       this.note(number, entries);
@@ -309,15 +323,17 @@ class Review {
     this.draw();
   }
 
-  async change(changes) {
+  // Changes decisions, and then shows an item.
+  async change(changes, shown, prefix) {
     this.put(changes);
     if (this.forms) {
       for (const [number] of changes) {
         this.forms.forget(number);
         this.items.forget(number);
       }
-      await this.queue.flush();
+      if (!(await this.isIdleDuring(this.queue.flush()))) return;
     }
+    await this.show(shown, { prefix });
   }
 
   goOn(number, prefix) {
@@ -354,23 +370,18 @@ class Review {
   async undo() {
     const last = this.undoStack.pop();
     if (!last) return;
-    await this.change(last.before);
     const what = last.before.length === 1 ? "Undone. " : `Undone for ${last.before.length} items. `;
-    await this.show(last.number, { prefix: what });
+    await this.change(last.before, last.number, what);
   }
 
   async applyToRest() {
     if (this.isMoving) return undefined;
     const number = this.number;
     if (!this.decided.has(number)) return announce("Decide on this item first.");
-    let alike;
-    try {
-      await connection.check();
-      const reply = await fetch(this.address("like", { item: number }), { cache: "no-store" });
-      alike = (await reply.json()).items;
-    } catch {
-      return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
-    }
+    const search = this.similarTo(number).catch(() => null);
+    if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you continued before they were found.");
+    const alike = await search;
+    if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
     const rest = alike.filter((each) => each !== number && !this.decided.has(each));
     if (!rest.length) return announce("There are no similar undecided items.");
     const entries = this.isChoice ? [["value", this.decided.get(number)]] : [...this.forms.saved, ["copied", ""]];
@@ -381,6 +392,12 @@ class Review {
     this.put(rest.map((each) => [each, entries]));
     for (const each of rest) if (!this.isChoice) this.items.forget(each);
     return this.goOn(number, `Applied to ${more}. `);
+  }
+
+  async similarTo(number) {
+    await connection.check();
+    const reply = await fetch(this.address("like", { item: number }), { cache: "no-store" });
+    return (await reply.json()).items;
   }
 
   async kept(progress, { changes, mayBeSaved }) {
@@ -411,7 +428,7 @@ class Review {
     this.draw();
     this.seen = 0;
     this.refresh();
-    if (changes.length !== 1 || changes[0][0] !== this.deciding) {
+    if (changes.length !== 1 || changes[0][0] !== this.deciding || this.deciding !== this.wanted) {
       const what = changes.length === 1 ? `Item ${changes[0][0] + 1} wasn’t` : `${changes.length} decisions weren’t`;
       showNotice(`${what} saved. ${problem.errors?.[0]?.reason ?? problem.detail ?? "Try again."}`, null, "error");
     }
@@ -420,10 +437,13 @@ class Review {
   async submit() {
     if (this.mustWaitForRows()) return undefined;
     hideNotice();
-    await this.queue.flush();
+    const form = document.getElementById("review-submit");
+    form.setAttribute("aria-busy", "true");
+    const isIdle = await this.isIdleDuring(this.queue.flush().then(() => this.queue.isEmpty && this.refresh()));
+    form.removeAttribute("aria-busy");
     if (this.queue.isClosed) return this.showClosed();
+    if (!isIdle) return showNotice("The review wasn’t submitted, because you continued to work on it. Submit it again when you’re done.", null, "error");
     if (!this.queue.isEmpty) return showNotice(this.queue.reason ? `The review wasn’t submitted. ${this.queue.reason}` : NOT_SUBMITTED, null, "error");
-    await this.refresh();
     const { seen } = this; // Later changes are hidden by the dialog, so the app must reject them.
     const left = this.count - this.decided.size;
     if (left && !this.allowPartial) {
@@ -435,7 +455,6 @@ class Review {
     if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}${this.byOthers()}`, "Submit"))) return undefined;
     if (!(await connection.check().catch(() => null))) return showNotice(NOT_SUBMITTED, null, "error");
     if (!this.queue.isEmpty) return showNotice("The review wasn’t submitted, because your last decision isn’t saved yet. Submit it again.", null, "error");
-    const form = document.getElementById("review-submit");
     form.elements.seen.value = seen;
     form.setAttribute("aria-busy", "true");
     return form.submit();
