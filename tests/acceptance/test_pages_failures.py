@@ -83,6 +83,18 @@ def test_the_page_still_says_that_an_answer_was_not_sent_when_the_app_is_back(ap
         expect(accepted(page)).to_be_visible()
 
 
+def test_an_answer_can_be_sent_again_after_the_browser_was_stopped(app: LocalApp, page: Page) -> None:
+    app.open(page, app.ask())
+    browser, held = page.context.new_cdp_session(page), hold(page, "**/submit?*")
+    page.get_by_role("button", name="Approve").click(no_wait_after=True)
+    wait_until_held(page, held, 1)
+    browser.send("Page.stopLoading")
+    expect(page.locator("#live")).to_contain_text("may not have arrived")
+    page.unroute("**/submit?*")
+    page.get_by_role("button", name="Approve").click()
+    expect(accepted(page)).to_be_visible()
+
+
 def test_what_is_typed_after_sending_is_not_sent(app: LocalApp, page: Page) -> None:
     request = app.ask(int, prompt="A long prompt.\n\n" * 100)
     app.open(page, request)

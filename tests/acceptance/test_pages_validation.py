@@ -114,6 +114,8 @@ def test_a_rejected_answer_can_be_corrected(app: LocalApp, page: Page) -> None:
         assert not workflow.done()
 
         field.fill("40")
+        page.reload()
+        expect(field).to_have_value("40")
         send(page)
         expect(accepted(page)).to_be_visible()
         assert workflow.result(20).value == 40

@@ -17,7 +17,7 @@ import pandas as pd
 import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect
 
-from tests.support.browser import check_accessible, watched_page
+from tests.support.browser import add_comment, check_accessible, hold, wait_until_held, watched_page
 from tests.support.sites import LocalApp, Question, local_app
 
 pytestmark = pytest.mark.slow
@@ -442,6 +442,31 @@ def test_an_error_of_the_app_is_shown_at_its_cell(table: EditedTable, page: Page
 
     expect(cell(page, 3, CITY)).to_have_text("kept")
     expect(cell(page, 1, ORDER)).to_have_attribute("aria-invalid", "true")
+    assert table.app.is_open(table.request)
+
+
+def test_corrections_after_an_error_survive_a_reload(page: Page) -> None:
+    type_into(page, 3, CITY, "sent")
+    add_comment(page, "x")
+    page.locator("#comment").evaluate("comment => comment.value = 'x'.repeat(6000)")
+    page.get_by_role("button", name="Send answer").click()
+    expect(page.get_by_role("alert")).to_be_visible()
+    type_into(page, 3, CITY, "corrected")
+    page.reload()
+
+    expect(cell(page, 3, CITY)).to_have_text("corrected")
+
+
+def test_a_row_that_is_removed_after_sending_is_not_sent(table: EditedTable, page: Page) -> None:
+    go(page, 5, CITY)
+    page.evaluate("connection.stop(), connection.schedule()")
+    held = hold(page, "**/state?*")
+    page.get_by_role("button", name="Send answer").click()
+    wait_until_held(page, held, 1)
+    page.get_by_role("button", name="Remove row").click()
+    held[0].continue_()
+
+    expect(page.get_by_text("the form has changed")).to_be_visible()
     assert table.app.is_open(table.request)
 
 

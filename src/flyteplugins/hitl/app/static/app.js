@@ -6,6 +6,7 @@ const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
 const SOON_MS = 5 * 60 * 1000;
 const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
+const IS_REVISIT = ["reload", "back_forward"].includes(performance.getEntriesByType("navigation")[0]?.type);
 const FORM_CHANGED = "Your answer wasn’t sent, because the form has changed. Check it, and send it again.";
 const PART_BYTES = 150; // The most that a browser adds to each field of a multipart form.
 
@@ -259,6 +260,12 @@ function sendOnce(form, connection) {
     form.requestSubmit(submitter);
     // The browser found an invalid field, so it sent nothing.
     if (step === "proved") stop();
+  });
+  // The browser's Stop button leaves this page open.
+  globalThis.navigation?.addEventListener("navigateerror", () => {
+    if (step !== "sent") return;
+    stop();
+    showNotice("Sending was stopped, so your answer may not have arrived. Send it again.", null, "error");
   });
   // The Back button may restore the page as it was while sending.
   addEventListener("pageshow", (event) => {

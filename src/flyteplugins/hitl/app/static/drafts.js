@@ -9,8 +9,8 @@ class Draft {
     this.form = form;
     this.name = `hitl ${form.dataset.question} draft`;
     this.blank = this.entries;
-    // Entries that the app returned with an error are newer than the draft.
-    if ("typed" in form.dataset) this.save();
+    // Entries that the app returned with an error are newer than the draft, unless the page is shown again.
+    if ("typed" in form.dataset && !IS_REVISIT) this.save();
     else this.restore();
     for (const event of ["input", "change"]) {
       form.addEventListener(event, () => {
@@ -34,10 +34,11 @@ class Draft {
 
   save() {
     const { entries } = this;
-    const isTyped = "typed" in this.form.dataset || JSON.stringify(entries) !== JSON.stringify(this.blank);
+    const isChanged = JSON.stringify(entries) !== JSON.stringify(this.blank);
+    if (this.isRestoring && !isChanged) return;
     try {
-      if (isTyped) sessionStorage.setItem(this.name, JSON.stringify(entries));
-      else if (!this.isRestoring) sessionStorage.removeItem(this.name);
+      if (isChanged || "typed" in this.form.dataset) sessionStorage.setItem(this.name, JSON.stringify(entries));
+      else sessionStorage.removeItem(this.name);
     } catch {
       // Storage is full or turned off, so there is no draft.
     }
@@ -50,7 +51,8 @@ class Draft {
     } catch {
       return;
     }
-    if (!kept) return;
+    const withoutKey = (entries) => JSON.stringify(entries.filter(([name]) => name !== "idempotency_key"));
+    if (!kept || ("typed" in this.form.dataset && withoutKey(kept) === withoutKey(this.blank))) return;
     // If the app can't add the draft's rows right now, the next visit tries again.
     this.isRestoring = true;
     if (!(this.fill(kept) || await this.fillByApp(kept))) {

@@ -35,16 +35,20 @@ class TableEditor {
     this.showMessage("");
     this.restore();
     this.build();
-    this.model.onChange = () => this.changed();
+    this.model.onChange = () => {
+      this.changed();
+      this.field.dispatchEvent(new Event("input", { bubbles: true }));
+    };
     this.changed();
   }
 
-  // Changes that came back with the page are newer than the saved ones.
+  // Changes that came back with the page are newer than the saved ones, unless the page is shown again.
   restore() {
     const sent = this.root.dataset.changes;
     try {
-      const kept = sent || sessionStorage.getItem(this.key);
-      if (kept) this.model.restore(JSON.parse(kept), JSON.parse(this.root.dataset.errors || "{}"));
+      const kept = (sent && !IS_REVISIT ? sent : sessionStorage.getItem(this.key)) || sent;
+      const errors = (kept === sent && this.root.dataset.errors) || "{}";
+      if (kept) this.model.restore(JSON.parse(kept), JSON.parse(errors));
     } catch {
       this.model.edits.clear();
       this.model.added = [];
