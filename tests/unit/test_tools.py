@@ -358,6 +358,14 @@ def test_an_answer_counts_if_the_rule_fails_once_after_a_restart(attempt: Attemp
     assert len(asked) == 1
 
 
+def test_an_edit_that_makes_the_rule_fail_can_be_corrected(caplog: pytest.LogCaptureFixture) -> None:
+    bank = Bank(when=lambda account, amount: amount > {"A": 100, "B": 10}[account])
+    with answers({"refund": in_turn(rejected(edited(account="typo")), edited(account="B"))}) as asked:
+        assert bank.refund("A", 900).startswith("Refund 1")
+    assert "couldn't check" in asked[0].errors[0].reason
+    assert "KeyError" in caplog.text
+
+
 def test_an_edit_cannot_change_the_key_of_a_call() -> None:
     bank = Bank(key=lambda account, **_: {"A": 1, "B": 2}[account])
     replies = in_turn(rejected(edited(account="B")), rejected(edited(account="unknown")), edited(amount=7))

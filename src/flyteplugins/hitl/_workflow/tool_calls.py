@@ -297,6 +297,9 @@ class ToolCall:
         except Invalid as error:
             fields = ((each.field.replace(f"{ROOT}.", f"{ROOT}.arguments.", 1), each.reason) for each in error.errors)
             raise InvalidAnswer(*(FieldError(field=field, reason=reason) for field, reason in fields)) from None
+        except Exception:  # Otherwise, each retry would fail on the same answer, or ask again.
+            logger.exception("The `when=` function of “%s” failed while it checked an approval.", self._tool.name)
+            raise Invalid("The workflow couldn't check this call. Correct it, try again, or decline it.") from None
 
     async def _changes_key(self, key: Callable[..., object], edits: Mapping[str, Any]) -> bool:
         try:
