@@ -35,6 +35,13 @@ from flyteplugins.hitl.errors import DamagedRecord, InvalidParameter
 from tests.unit.frames import TEXT, ZONE, pandas_frames, polars_frames, sent_changes
 
 
+@pytest.mark.parametrize(("width", "can_add"), [(3, True), (1536, False)])
+def test_no_rows_can_be_added_if_empty_cells_are_large(width: int, can_add: bool) -> None:
+    frame = pl.DataFrame({"embedding": pl.Series([[0.0] * width], dtype=pl.Array(pl.Float32, width))})
+
+    assert (table_of(frame).why_no_rows is None) is can_add
+
+
 class TestPandas:
     @given(st.data())
     def test_returned_frame_only_differs_in_the_changes(self, data: st.DataObject) -> None:
@@ -103,6 +110,18 @@ class TestPandas:
         changes = read_changes(table_of(frame), {"edited": [[1, 0, None]]})
 
         assert apply_changes(frame, changes)["severity"].isna().tolist() == [False, True]
+
+    def test_many_categories_take_little_memory(self) -> None:
+        table = table_of(pd.DataFrame({"id": pd.Categorical(map(str, range(50_000)))}).head(2))
+        tracemalloc.start()
+        changes = read_changes(table, {"edited": [[0, 0, "777"]]})
+        problems = reasons(table, {"edited": [[0, 0, "x"], [1, 0, []]]})
+        _, peak = tracemalloc.get_traced_memory()
+        tracemalloc.stop()
+
+        assert changes.edited == ((0, 0, "777"),)
+        assert len(problems) == 2
+        assert peak < 100 * 50_000
 
     def test_ambiguous_local_times_need_an_offset(self) -> None:
         frame = pd.DataFrame({"at": pd.to_datetime(["2026-01-01"]).tz_localize(ZONE)})

@@ -45,6 +45,12 @@ MAX_CELL_CHARACTERS = 10_000
 MAX_TIMESTAMPS = 100_000
 """Edited and added timestamps in one answer. They take much longer to validate than other cells."""
 
+MAX_CATEGORIES = 1_000_000
+"""In all columns together. The app needs about 150 bytes for each."""
+
+_MAX_LENIENT_CHOICES = 200
+"""Up to this many categories, a cell accepts the same spellings as a form. That takes about 700 bytes for each."""
+
 _BLOCK_CELLS = 100
 
 DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
@@ -169,6 +175,10 @@ class Column(Frozen):
             if not self.nullable:
                 raise InvalidValue("This cell can't be empty.")
             return None
+        if len(self.choices) > _MAX_LENIENT_CHOICES:
+            if not isinstance(value, str) or value not in self._choice_set:
+                raise InvalidValue(f"Choose one of the {len(self.choices):,} categories of this column.")
+            return value
         parsed: Any = self._field.parse_json(value)
         if self.kind == "int":
             return _safe_integer(parsed)
@@ -187,6 +197,10 @@ class Column(Frozen):
         if self.kind == "float" and isinstance(one, float) and isinstance(other, float):
             return self._pack(one) == self._pack(other)  # Tells 0.0 from -0.0.
         return is_same(one, other)
+
+    @cached_property
+    def _choice_set(self) -> frozenset[str]:
+        return frozenset(self.choices)
 
     @cached_property
     def _field(self) -> FieldType:
@@ -532,6 +546,11 @@ def table_of(frame: Any) -> FrameTable:
                 f"The data frame has {count:,} {what}. The limit is {limit:,}. Ask for a part of it."
             )
     table: FrameTable = library.table(frame)
+    if (count := sum(len(column.choices) for column in table.columns)) > MAX_CATEGORIES:
+        raise InvalidParameter(
+            f"The data frame has {count:,} categories. The limit is {MAX_CATEGORIES:,}. Remove unused ones, or "
+            "convert their columns to text."
+        )
     return replace(table, why_no_rows=table.why_no_rows or _why_no_rows(table.columns))
 
 

@@ -14,6 +14,7 @@ import polars as pl
 from .frames import Cell, Column, FrameChanges, FrameTable, as_cells, as_text, as_values, find_zone
 
 _SIZED = re.compile(r"(U?)(Int|Float)([0-9]+)")
+_MAX_EMPTY_BYTES = 256
 
 
 def table(frame: pl.DataFrame) -> FrameTable:
@@ -65,7 +66,9 @@ def _describe_column(series: pl.Series) -> dict[str, Any]:
             return {"kind": "str"}
         if choices and all(map(str.strip, choices)):
             return {"kind": "choice", "choices": choices}
-    return {"kind": "other", "nullable": dtype != pl.Object}
+    # An empty cell in an `Array` column takes as much memory as a full one, so new rows could use up all memory.
+    can_be_empty = dtype != pl.Object and series.clear(1).estimated_size() <= _MAX_EMPTY_BYTES
+    return {"kind": "other", "nullable": can_be_empty}
 
 
 def _values(series: pl.Series, column: Column) -> list[Any]:
