@@ -7,6 +7,7 @@ import itertools
 import json
 import re
 import subprocess
+import sys
 from collections import OrderedDict, namedtuple
 from datetime import date, timedelta
 from decimal import Decimal
@@ -42,7 +43,7 @@ from flyteplugins.hitl import Upload
 from flyteplugins.hitl._forms import validation
 from flyteplugins.hitl._forms.containers import review_schema
 from flyteplugins.hitl._forms.form import Form
-from flyteplugins.hitl._forms.validation import InvalidValue
+from flyteplugins.hitl._forms.validation import InvalidValue, read_json
 from flyteplugins.hitl.errors import BodyTooLarge, UnsupportedType
 from tests.unit.answer_types import AnswerForm
 
@@ -477,3 +478,10 @@ def test_the_type_of_a_value_is_not_guessed_if_the_budget_is_used_up() -> None:
 def test_a_union_with_secrets_needs_a_tag(data_type: Any) -> None:
     with pytest.raises(UnsupportedType, match="Secrets can't be told apart"):
         AnswerForm(data_type)
+
+
+def test_deep_json_does_not_crash_a_script_with_a_high_recursion_limit() -> None:
+    script = f"import sys, {read_json.__module__} as m; sys.setrecursionlimit(10**6); m.read_json('[' * 400_000, max_parts=10**6)"
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, timeout=120, check=False)
+
+    assert "it is nested too deeply" in done.stderr

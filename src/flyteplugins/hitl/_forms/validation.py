@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from decimal import Decimal, InvalidOperation
 from functools import lru_cache, partial
-from itertools import islice
+from itertools import accumulate, islice
 from typing import IO, Any, NoReturn, TypeAlias, TypeVar, cast
 
 from pydantic_core import CoreSchema, SchemaValidator, core_schema
@@ -65,6 +65,9 @@ def long_path_bytes(value: object, level_bytes: int, path_bytes: int = 0) -> int
     return total
 
 
+_SAFE_DEPTH = 3000  # IPython's recursion limit.
+
+
 def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
     """Parses JSON strictly: no `NaN`, no duplicate keys.
 
@@ -74,6 +77,9 @@ def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
     # Counting before parsing, because parsing blocks all threads.
     if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
         raise ValueError(f"it has more than {max_parts:,} values")
+    # Before Python 3.12, the parser crashes the process if a script has raised this limit far enough.
+    if sys.getrecursionlimit() > _SAFE_DEPTH and _depth(text) > _SAFE_DEPTH:
+        raise ValueError("it is nested too deeply")
     try:
         return json.loads(text, parse_constant=_reject_constant, object_pairs_hook=_unique_keys)
     except RecursionError:
@@ -82,6 +88,11 @@ def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
 
 def _count_separators(text: str) -> int:
     return text.count(",") + text.count("[") + text.count("{")
+
+
+def _depth(text: str) -> int:
+    brackets = re.sub(r"[^][{}]+", "", _without_strings(text))
+    return max(accumulate(1 if each in "[{" else -1 for each in brackets), default=0)
 
 
 def _without_strings(text: str) -> str:
