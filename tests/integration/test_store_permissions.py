@@ -23,6 +23,16 @@ def test_other_users_can_read_only_a_store_in_a_shared_folder(tmp_path: Path, fo
     assert set(modes.values()) == {readers}, modes
 
 
+@pytest.mark.skipif(os.getuid() != 0, reason="creates a folder for another group")
+@pytest.mark.parametrize(("folder_mode", "readers"), [(0o775, 0o400), (0o2775, 0o440)])
+def test_only_the_group_of_the_folder_can_read_its_files(tmp_path: Path, folder_mode: int, readers: int) -> None:
+    os.chown(tmp_path, -1, 65534)
+    tmp_path.chmod(folder_mode)
+    with local_app(str(tmp_path)) as app:
+        app.ask()
+    assert (tmp_path / "keys" / "signing.json").stat().st_mode & 0o444 == readers
+
+
 @pytest.mark.skipif(os.getuid() != 0, reason="creates a folder for another user")
 def test_warning_if_another_user_created_the_folder_first(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     tmp_path.chmod(0o1777)

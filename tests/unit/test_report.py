@@ -112,17 +112,16 @@ async def test_other_users_cannot_read_a_local_report(service: Service, in_task:
 
 @pytest.mark.asyncio
 @pytest.mark.parametrize("mode", [0o777, 0o775])
-async def test_a_report_has_no_link_if_others_can_replace_its_folder(
+async def test_no_report_is_written_if_others_can_replace_its_folder(
     service: Service, in_task: Path, mode: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("grp.getgrgid", lambda number: grp.struct_group(("users", "", number, [])))
-    link = await link_to(service, question(prompt="Between us"))
+    link = await link_to(service, question())
     in_task.parent.parent.chmod(mode)
 
     await show_in_report(link, None)
 
-    for secret in (link.token, link.request.response_path, "Between us"):
-        assert secret not in tab()
+    assert REPORT_TAB not in flyte.report.current_report().tabs
 
 
 @pytest.mark.asyncio

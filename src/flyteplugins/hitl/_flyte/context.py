@@ -248,11 +248,6 @@ _LONGEST_PAUSE = 16.0
 _MAX_FAILURES = 20
 """After about four minutes, the report isn't saved until there is something new."""
 
-_NOT_PRIVATE = (
-    "<p>Other users of this machine may be able to read this report, so it shows neither questions nor answers. "
-    "The link is in the terminal.</p>"
-)
-
 
 async def show_in_report(link: FormLink, response: Response | None) -> None:
     """Adds an event to the running task's report, or updates it."""
@@ -264,10 +259,11 @@ async def show_in_report(link: FormLink, response: Response | None) -> None:
     # A long prompt takes a while to render.
     attempt.sections[request_id] = await in_thread(_section, link, response)
     folder = _local_report_folder()
-    is_private = folder is None or _protect_report(folder)
+    if folder is not None and not _protect_report(folder):
+        return  # Others could read the report, or replace it with a link to one of this user's files.
 
     def content() -> str:
-        return _template("report.html").render(sections=list(attempt.sections.values())) if is_private else _NOT_PRIVATE
+        return _template("report.html").render(sections=list(attempt.sections.values()))
 
     tab = flyte.report.get_tab(REPORT_TAB)
     tab.content = [""] if folder is None else _LocalContent(folder)

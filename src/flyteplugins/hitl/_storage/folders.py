@@ -71,8 +71,12 @@ class LocalFolder:
             if folder.parent.stat().st_mode & stat.S_ISVTX and folder.lstat().st_uid not in (0, os.getuid()):
                 logger.warning("%s belongs to another user, who can read and answer all of its questions.", folder)
         # The folder is shared with users who can write to it. Nobody else can read the files.
-        mode = self.root.stat().st_mode
-        self._mode = 0o777 if mode & stat.S_IWOTH else 0o770 if mode & stat.S_IWGRP else 0o700
+        about = self.root.stat()
+        if about.st_mode & stat.S_IWOTH:
+            self._mode = 0o777
+        # Without the setgid bit, new files get this user's group, which may have other members.
+        elif about.st_mode & stat.S_IWGRP and (about.st_mode & stat.S_ISGID or about.st_gid == os.getegid()):
+            self._mode = 0o770
         return LocalStore(self.root)
 
     def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:

@@ -24,6 +24,7 @@ from urllib.parse import urlencode
 from .._core.concurrency import background, in_daemon_thread, in_thread, wait_for_event
 from .._core.settings import Settings
 from .._events.service import Service
+from ..errors import AppUnavailable
 
 LOOPBACK = "127.0.0.1"
 
@@ -83,9 +84,10 @@ class EmbeddedApp:
 
 def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     """Listens on a port on which no other user can get a browser's requests. Also returns what reserves it for IPv6."""
-    with ExitStack() as unsafe:  # They stay open, so that the system doesn't offer the same port again.
-        while True:
-            listener, reserved = listen(preferred), ExitStack()
+    # Other users can take all ports that the system would offer first.
+    for wanted in (preferred, None, *secrets.SystemRandom().sample(range(10_000, 65_536), 1000)):
+        with ExitStack() as unsafe:
+            listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
             port = listener.getsockname()[1]
             # Another user may have had the port since the last run, and browsers would reuse those connections.
             is_safe = port != preferred or not _has_foreign_connections(port)
@@ -93,12 +95,11 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
                 # Browsers and SSH try this address first for `localhost`.
                 reserved.enter_context(socket.socket(socket.AF_INET6)).bind(("::1", port))
             except OSError as error:
-                is_safe &= error.errno != errno.EADDRINUSE  # Otherwise, the machine has no IPv6.
+                is_safe &= error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
             if is_safe:
+                unsafe.pop_all()
                 return listener, reserved
-            reserved.close()
-            unsafe.enter_context(listener)
-            preferred = None
+    raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
 
 
 async def open_link(url: str) -> bool:
