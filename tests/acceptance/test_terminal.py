@@ -14,7 +14,9 @@ import pytest
 
 from tests.support.cli import hitl, terminal_command
 from tests.support.pages import answer_form, get_status, open_form
+from tests.support.proxies import fault_proxy
 from tests.support.scripts import REPOSITORY, SCRIPTS, Link, running_script
+from tests.support.stores import RunningStore
 from tests.support.terminal import TerminalScript, terminal_script
 
 pytestmark = pytest.mark.slow
@@ -86,6 +88,20 @@ def test_answer_in_the_terminal(tmp_path: Path) -> None:
     response = outcome(tmp_path)
     assert (response["channel"], response["value"]) == ("terminal", True)
     assert response["responder"].endswith(" on this machine")
+
+
+def test_a_typed_answer_is_sent_again_after_an_outage(tmp_path: Path, s3_server: RunningStore) -> None:
+    with fault_proxy(s3_server.port) as proxy:
+        environment = proxy.environment(s3_server) | {"FLYTE_HITL_STORE": s3_server.fresh()}
+        with terminal_script(SCRIPT, "bool", home=tmp_path, environment=environment) as script:
+            script.wait_for_text(INVITATION)
+            proxy.down()
+            script.type("y\n")
+            script.wait_for_text("Still sending your answer")
+            proxy.up()
+            script.wait_for_success()
+
+    assert rows_with(script, "answer bool True")
 
 
 def test_answer_a_local_flyte_run(tmp_path: Path) -> None:

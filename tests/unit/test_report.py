@@ -183,7 +183,8 @@ async def test_if_a_report_cannot_be_saved_the_task_continues(
     service: Service, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     link = await link_to(service)
-    (tmp_path / "outputs").write_text("a file where the folder should be")
+    (tmp_path / "outputs").mkdir(mode=0o700)
+    (tmp_path / "outputs" / "report.html").symlink_to(tmp_path / "missing" / "report.html")
 
     with entered(task_context(tmp_path)):
         await show_in_report(link, None)

@@ -481,7 +481,8 @@ def test_a_union_with_secrets_needs_a_tag(data_type: Any) -> None:
 
 
 def test_deep_json_does_not_crash_a_script_with_a_high_recursion_limit() -> None:
-    script = f"import sys, {read_json.__module__} as m; sys.setrecursionlimit(10**6); m.read_json('[' * 400_000, max_parts=10**6)"
+    script = f"from {read_json.__module__} import read_json; import sys; sys.setrecursionlimit(10**6)\n"
+    script += "read_json('[' * 400_000, max_parts=10**6)"
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, timeout=120, check=False)
 
     assert "it is nested too deeply" in done.stderr

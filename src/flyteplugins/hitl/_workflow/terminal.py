@@ -275,6 +275,7 @@ def parse_text(request: Request, text: str) -> object:
 
 
 _POLL_SECONDS = 0.1
+_RETRY_SECONDS = 1.0
 _PAUSE_SECONDS = 1.5  # After a question was closed elsewhere, an answer to it must not go to the next one.
 _MAX_PROMPT_LINES = 12
 _MAX_PROMPT_COLUMNS = 98
@@ -409,7 +410,7 @@ class Terminal:
                 responder=local_responder(),
                 idempotency_key=new_nonce(),
             )
-            result = await service.answer(request, Credentials(response_path=request.response_path), submission)
+            result = await self._send(question, submission)
             if isinstance(result, Check):
                 await print_message("The workflow is checking your answer.")
             while isinstance(result, Check) and self._prompted is question:
@@ -424,6 +425,19 @@ class Terminal:
             await print_message("\n".join(map(clean_line, reasons)))
         except HitlError as error:
             await print_message(clean_line(error.public_detail))
+
+    async def _send(self, question: _Question, submission: Submission) -> Response | Check | None:
+        """Retries during an outage. If the person tried again instead, they could answer the next question."""
+        credentials, has_failed = Credentials(response_path=question.request.response_path), False
+        while self._prompted is question:
+            try:
+                return await question.service.answer(question.request, credentials, submission)
+            except StoreUnavailable:
+                if not has_failed:
+                    await print_message("The store is unavailable. Still sending your answer, so don't type it again.")
+                has_failed = True
+            await asyncio.sleep(_RETRY_SECONDS)
+        return None
 
 
 terminal = Terminal()

@@ -109,8 +109,14 @@ async def answer(
     except RequestClosed as error:
         _fail_closed(session, request, error)
     except StoreUnavailable as error:
-        advice = f"Your answer may have arrived. If you send it again, use the ID {request.request_id}."
-        raise StoreUnavailable(f"{error.detail} {advice}") from None
+        raise _may_have_arrived(request, error) from None
+
+
+def _may_have_arrived(request: Request, error: StoreUnavailable) -> StoreUnavailable:
+    return StoreUnavailable(
+        f"This may have worked anyway, so a name may now mean the next question. To try again, use the ID "
+        f"{request.request_id}. {error.detail}"
+    )
 
 
 async def _check_name(session: Session, request: Request, idempotency_key: str | None) -> None:
@@ -142,7 +148,10 @@ async def cancel(session: Session, request_id: str, reason: str) -> None:
     if outcome is not None:
         _fail_closed(session, request, cannot_cancel_error(request, outcome))
     responder = local_responder()
-    outcome = await session.service.cancel(request, reason, channel=Channel.CLI, responder=responder)
+    try:
+        outcome = await session.service.cancel(request, reason, channel=Channel.CLI, responder=responder)
+    except StoreUnavailable as error:
+        raise _may_have_arrived(request, error) from None
     if outcome.status != "cancelled":  # Someone has just answered.
         _fail_closed(session, request, cannot_cancel_error(request, outcome))
     content = {"request_id": request.request_id, "outcome": outcome_as_json(request, outcome)}
