@@ -9,6 +9,7 @@ import io
 import json
 import os
 import threading
+import tracemalloc
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from pathlib import Path
@@ -234,7 +235,6 @@ class TestFiles:
         [
             (show.Audio(PDF), "not a recording that browsers play"),
             (show.File(3), "it is an int, which has no bytes"),
-            (show.Text(""), "its text is empty"),
             (3, "an int can't be shown. Pass a data frame"),
             (Path("/tmp"), "/tmp is a folder"),
             (Path("/dev/zero"), "is a pipe or a device"),
@@ -644,3 +644,39 @@ class TestDiffs:
             assert numbers == sorted(set(numbers))
             assert all(plain(row[side]) == lines[row[side][0] - 1] for row in rows if row.get(side))
         assert any(row["kind"] != "same" for row in rows) == (before.splitlines() != after.splitlines())
+
+
+class TestWhatPeopleSend:
+    """A workflow may show an answer in its next question. An error would then fail every retry."""
+
+    @pytest.mark.asyncio
+    @pytest.mark.parametrize("how", [Path, lambda path: show.Table(File(path=str(path)))], ids=["guess", "upload"])
+    @pytest.mark.parametrize(
+        ("name", "content"),
+        [
+            ("excel.csv", b"a\n" * 5_000 + "ü".encode("cp1252")),
+            ("blank.csv", b"\n"),
+            ("wide.csv", b"," * 3_000_000),
+            ("wide_lines.csv", (b"," * 1000 + b'"\n"') * 3_000),
+        ],
+        ids=["encoding", "blank", "long line", "long row"],
+    )
+    async def test_a_file_that_cannot_be_shown_is_a_download(
+        self, service: Service, tmp_path: Path, how: Any, name: str, content: bytes
+    ) -> None:
+        (tmp_path / name).write_bytes(content)
+        (attachment,) = await save_attachments(service, how(tmp_path / name))
+
+        assert (attachment.kind, attachment.files[0].size) == ("file", len(content))
+
+    def test_short_rows_are_not_padded_to_a_wide_header(self, tmp_path: Path) -> None:
+        (tmp_path / "wide.csv").write_text("," * 100_000 + "\n" * 300)
+        tracemalloc.start()
+        draft(tmp_path / "wide.csv")
+        _, peak = tracemalloc.get_traced_memory()
+        tracemalloc.stop()
+
+        assert peak < 20_000_000
+
+    def test_empty_text(self) -> None:
+        assert draft("").preview == b"(empty)"

@@ -5,6 +5,7 @@ The tests parse the output like a browser, and only allow a short list of elemen
 
 from __future__ import annotations
 
+import tracemalloc
 from html import escape
 from urllib.parse import urlsplit
 
@@ -246,8 +247,24 @@ def test_the_check_itself_finds_harmful_html() -> None:
             assert_is_harmless(harmful)
 
 
-@pytest.mark.parametrize("text", ["- a\n" * 12_500, "|a|b|\n|-|-|\n" + "|1|2|\n" * 8_000], ids=["a list", "a table"])
-def test_text_that_takes_too_long_to_parse_is_shown_as_written(text: str) -> None:
-    shown = ParsedHtml(render_markdown(text))
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param("- a\n" * 12_500, id="a list"),
+        pytest.param("|a|b|\n|-|-|\n" + "|1|2|\n" * 8_000, id="a table"),
+        pytest.param("|a" * 256 + "\n" + "|-" * 256 + "\na" * 256, id="short rows"),
+        pytest.param(f"[a]: http://example.org/{'x' * 20_000}\n" + "\n[a]" * 500, id="references"),
+        pytest.param("<http://xn--ib9b.com>", id="half a surrogate pair"),
+    ],
+)
+def test_text_that_is_too_costly_to_parse_is_shown_as_written(text: str) -> None:
+    render_markdown("")
+    tracemalloc.start()
+    html = render_markdown(text)
+    _, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+
+    assert peak < 30_000_000
+    shown = ParsedHtml(html)
     assert {element.tag for element in shown.elements} == {"p", "br"}
     assert "".join(shown.text.split()) == "".join(text.split())

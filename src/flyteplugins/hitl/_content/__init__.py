@@ -76,7 +76,8 @@ async def _convert(thing: object, number: int) -> tuple[Any, Draft, ExitStack]:
         try:
             shown = await in_thread(to_show_object, thing, workspace, is_slow=True)
             _check_labels(shown)
-            return shown, await in_thread(to_draft, shown, workspace, is_slow=True), folders.pop_all()
+            draft = await in_thread(partial(to_draft, shown, workspace, is_guess=shown is not thing), is_slow=True)
+            return shown, draft, folders.pop_all()
         except OSError as error:
             if not is_disk_full(error):
                 raise

@@ -7,6 +7,7 @@ import csv
 import hashlib
 import io
 import json
+import logging
 import math
 import re
 import struct
@@ -17,7 +18,7 @@ from dataclasses import dataclass, is_dataclass, replace
 from difflib import SequenceMatcher
 from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO, TypeVar
+from typing import Any, BinaryIO, TextIO, TypeVar
 
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
@@ -25,7 +26,7 @@ from pydantic_core import to_jsonable_python
 from .._forms.stable import has_iterator, stable_text, with_sorted_sets
 from .._storage.objects import is_disk_full
 from .._storage.records import SORTED_DIGEST
-from .._text import first_line, short_repr, truncate, type_of
+from .._text import clean_line, first_line, short_repr, truncate, type_of
 from ..errors import StoreUnavailable
 from ..show import Audio, Diff, Figure, File, Image, Json, Markdown, Pdf, Table, Text, Video
 from .attachments import (
@@ -43,6 +44,8 @@ from .attachments import (
     is_source,
     source_of,
 )
+
+logger = logging.getLogger("flyteplugins.hitl")
 
 T = TypeVar("T")
 
@@ -99,9 +102,7 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
         source = source_of(shown.text, workspace)
     else:
         raise CannotShow(f"it is {type_of(shown.text)}, not text. Pass text, or the path of a file.")
-    if not source.size:
-        raise CannotShow("its text is empty. Leave it out, or show some text.")
-    preview = source.head(limit + 1)
+    preview = source.head(limit + 1) or b"(empty)"
     details: dict[str, JsonValue] = {"is_cut": len(preview) > limit}
     if len(preview) > limit:
         preview = _whole_lines(preview[:limit])
@@ -309,7 +310,7 @@ def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]] | N
         return None
     words, new_words = _WORDS.findall(old), _WORDS.findall(new)
     matcher = SequenceMatcher(None, words, new_words, autojunk=False)
-    if matcher.ratio() < 0.4:
+    if matcher.quick_ratio() < 0.4 or matcher.ratio() < 0.4:
         return None
     steps = matcher.get_opcodes()
     left = [["".join(words[start:end]), kind != "equal"] for kind, start, end, _, _ in steps if start < end]
@@ -322,6 +323,7 @@ def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]] | N
 MAX_ROWS = 2_000
 MAX_COLUMNS = 100
 MAX_CELL_CHARACTERS = 500
+_MAX_ROW_CHARACTERS = 2_000_000
 
 Cell = str | None
 
@@ -446,17 +448,35 @@ def _csv_rows(source: Source, limit: int) -> Rows:
     count = 0
     try:
         with io.TextIOWrapper(source.open(), encoding="utf-8-sig", newline="") as file:
-            reader = csv.reader(file, delimiter="\t" if source.suffix == ".tsv" else ",")
+            reader = _read_csv(file, "\t" if source.suffix == ".tsv" else ",")
             names = next(reader, [])
+            width = min(len(names), MAX_COLUMNS)
             for count, row in enumerate(reader, 1):
                 if count <= limit:
                     # Rows may be shorter or longer than the header.
-                    padded = [*row, *[""] * len(names)][: len(names)]
-                    first.append(tuple(cell or None for cell in padded))
+                    padded = [*row[:width], *[""] * (width - len(row))]
+                    first.append(tuple(truncate(cell, MAX_CELL_CHARACTERS) or None for cell in padded))
     except (OSError, UnicodeDecodeError, csv.Error) as error:
         raise CannotShow(f"it is not a CSV file in UTF-8: {error}. Show it with `hitl.show.File`.") from None
     are_numbers = [_are_numbers(cells) for cells in zip(*first, strict=True)] or [False] * len(names)
     return Rows(names, are_numbers, first, count, replace(source, media_type=CSV))
+
+
+def _read_csv(file: TextIO, delimiter: str) -> Iterator[list[str]]:
+    """Like `csv.reader`, which only limits the length of a cell, not that of a row."""
+    characters = 0
+
+    def lines() -> Iterator[str]:
+        nonlocal characters
+        while line := file.readline(_MAX_ROW_CHARACTERS + 1):
+            characters += len(line)
+            if characters > _MAX_ROW_CHARACTERS:
+                raise csv.Error(f"a row has more than {_MAX_ROW_CHARACTERS:,} characters")
+            yield line
+
+    for row in csv.reader(lines(), delimiter=delimiter):
+        characters = 0
+        yield row
 
 
 def _are_numbers(cells: tuple[Cell, ...]) -> bool:
@@ -649,9 +669,22 @@ CONVERTERS: dict[type[Any], Callable[[Any, Workspace], Draft]] = {
 }
 
 
-def to_draft(shown: Any, workspace: Workspace) -> Draft:
-    """Converts an instance of one of the classes in `hitl.show`, or raises `CannotShow`."""
-    return CONVERTERS[type(shown)](shown, workspace)
+def to_draft(shown: Any, workspace: Workspace, *, is_guess: bool = False) -> Draft:
+    """Converts an instance of one of the classes in `hitl.show`, or raises `CannotShow`.
+
+    Args:
+        is_guess: Whether `to_show_object` chose the class.
+    """
+    try:
+        return CONVERTERS[type(shown)](shown, workspace)
+    except CannotShow as error:
+        content = next(iter(vars(shown).values()))
+        # People may upload anything, and an error would fail every retry of the task.
+        if isinstance(shown, Diff) or not (is_a(content, "flyte", "File") or (is_guess and is_source(content))):
+            raise
+        draft = file(File(content, title=shown.title, name=shown.name), workspace)
+        logger.warning("A file in `show` is only offered as a download, because %s", clean_line(str(error)))
+        return draft
 
 
 def to_show_object(value: Any, workspace: Workspace) -> Any:

@@ -45,7 +45,8 @@ def render_markdown(text: str, images: Images = ()) -> str:
 
     try:
         rendered = _parser().render(text, {"images": dict(images), "steps": 0})
-    except _TooManySteps:
+        rendered.encode()
+    except Exception:  # The text may come from anyone, so not even a bug in the parser may fail a task or a page.
         return "<p>" + escape(text).replace("\n", "<br>\n") + "</p>"
     return nh3.clean(
         rendered,
@@ -78,8 +79,22 @@ def _parser() -> MarkdownIt:
     # The first rules run at every step.
     parser.inline.ruler.before("text", "count", lambda state, silent: _count(state.env))
     parser.block.ruler.before("table", "count", lambda state, start, end, silent: _count(state.env))
+    parser.core.ruler.before("block", "count_cells", _count_cells)
     parser.core.ruler.after("block", "count", _count_blocks)
+    parser.core.ruler.after("inline", "count_links", _count_links)
     return parser
+
+
+def _count_cells(state: StateCore) -> None:
+    """Counts before parsing, because the parser fills up the short rows of a table."""
+    blocks = (block.split("\n") for block in state.src.split("\n\n"))
+    _count(state.env, sum(len(lines) * max(line.count("|") for line in lines) for lines in blocks) // 2)
+
+
+def _count_links(state: StateCore) -> None:
+    """Each use of a reference repeats its address and title."""
+    tokens = (token for block in state.tokens for token in block.children or ())
+    _count(state.env, sum(len(str(text)) for token in tokens for text in token.attrs.values()) // 20)
 
 
 def _count_blocks(state: StateCore) -> None:

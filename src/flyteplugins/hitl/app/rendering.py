@@ -88,7 +88,7 @@ def _with_visible_ends(text: str) -> str:
 
 def rounded(text: str) -> str:
     """Rounds long numbers in tables: to six decimal places, or to six significant digits below one."""
-    if not re.search(r"\.[0-9]{7}", text):
+    if not re.search(r"\.[0-9]{7}", text) or text.endswith("…"):
         return text
     number = float(text)
     return f"{number:.6g}" if "e" in text or abs(number) < 1 else f"{number:.6f}".rstrip("0").rstrip(".")
