@@ -20,7 +20,7 @@ from flyteplugins.hitl._events.links import FormLink
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.waiter import Waiter
 from flyteplugins.hitl._storage.records import Batch, Chunk, Review
-from flyteplugins.hitl._storage.store import Store, StoreClock, SystemClock
+from flyteplugins.hitl._storage.store import CLOCK_PATH, Store, StoreClock, SystemClock
 from flyteplugins.hitl._workflow.notifications import Address, Notifier
 from flyteplugins.hitl.cli import doctor
 from flyteplugins.hitl.errors import RequestClosed, StoreUnavailable
@@ -133,6 +133,28 @@ async def test_correcting_a_clock_does_not_delay_a_deadline(local_store: str) ->
     clock.set(minutes=0)
 
     assert (await asyncio.wait_for(waiting, 30)).status == "timed_out"
+
+
+async def test_a_restarted_task_measures_the_clock_of_a_slow_store(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    request = await create_request(machine(local_store, 0), question(int), timeout_seconds=1)
+    monkeypatch.setattr("flyteplugins.hitl._storage.store._MEASURE_SECONDS", 0)
+    monkeypatch.setattr("flyteplugins.hitl._events.waiter._UPKEEP_SECONDS", 0.1)
+    waiter = Waiter(machine(local_store, minutes=-5), upkeep=lambda requests: asyncio.sleep(0))
+
+    assert (await asyncio.wait_for(waiter.outcome(request, 600), 30)).status == "timed_out"
+
+
+async def test_a_wrong_clock_is_measured_more_often(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("flyteplugins.hitl._storage.store._RETRY_SECONDS", 0)
+    store, clock = Store.at(local_store), WrongClock(minutes=-5)
+    task = Service(store, clock=StoreClock(store, clock))
+    await task.now()
+    await store.delete(CLOCK_PATH)
+    await task.now()
+
+    assert await store.exists(CLOCK_PATH)
 
 
 async def test_a_wrong_clock_is_not_trusted_while_the_store_denies_access(s3_server: RunningStore) -> None:

@@ -290,6 +290,8 @@ class Waiter:
     async def _call_upkeep(self) -> None:
         while self._upkeep is not None:
             await asyncio.sleep(jitter(_UPKEEP_SECONDS))
+            with contextlib.suppress(HitlError):  # A poll doesn't wait long enough to measure a slow store's clock.
+                await self._service.now(is_required=bool(self._deadlines()))
             try:
                 await self._upkeep([wait.request for wait in tuple(self._waits)])
             except HitlError as error:

@@ -34,6 +34,9 @@ _NOT_A_STORE = (
 _SYNC_SECONDS = 300.0
 """How long a measured difference is trusted."""
 
+_WRONG_BY = timedelta(seconds=2)
+"""A clock that is further off is measured as often as after a failure, because NTP may be speeding it up by 8%."""
+
 _RETRY_SECONDS = 15.0
 """The pause after a failed measurement, unless a deadline depends on it."""
 
@@ -380,7 +383,8 @@ class StoreClock:
             # Stores truncate timestamps to whole seconds.
             least, most = written - ended, written + timedelta(seconds=1) - started
             self._lead, self._difference, self._is_known = lead, max(least, min(most, timedelta())), True
-            self._next_sync = time.monotonic() + (0 if is_slow else _SYNC_SECONDS)
+            pause = _RETRY_SECONDS if abs(self._difference) > _WRONG_BY else _SYNC_SECONDS
+            self._next_sync = time.monotonic() + (0 if is_slow else pause)
             return
         raise StoreUnavailable(f"The clock of the store {self._store.url} can't be read. Try again in a moment.")
 
