@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 import flyteplugins.hitl as hitl
-from tests.support.browser import check_accessible, tab_to, watched_page
+from tests.support.browser import check_accessible, hold, tab_to, wait_until_held, watched_page
 from tests.support.scripts import SCRIPTS, RunningProcess
 from tests.support.sites import LocalApp
 from tests.support.terminal import terminal_script
@@ -144,6 +144,28 @@ def test_a_double_click_does_not_answer_the_next_question(app: LocalApp, page: P
     page.get_by_role("button", name="Approve").hover()
     page.mouse.down(click_count=2)
     page.mouse.up(click_count=2)
+    page.get_by_role("button", name="Reject").click()
+
+    expect(page).to_have_title("Inbox")
+    assert app.value(second) is False
+
+
+def test_impatient_clicks_do_not_answer_the_next_question(app: LocalApp, page: Page) -> None:
+    app.ask(name="first", timeout_seconds=600)
+    second = app.ask(name="second")
+    page.goto(inbox_url(app).replace("/?", "/next?"))
+    page.evaluate("connection.stop(), connection.schedule()")
+    held = hold(page, "**/state?*")
+    for seconds in (0, 1):
+        page.clock.set_fixed_time(1_000_000 + seconds)
+        page.get_by_role("button", name="Approve").click()
+    wait_until_held(page, held, 1)
+    held[0].continue_()
+    page.wait_for_url(f"**/{second.request_id}*")
+    page.unroute("**/state?*")
+    page.get_by_role("button", name="Approve").click()
+    expect(page.locator("#live")).to_contain_text("This is the next question")
+    page.clock.set_fixed_time(1_000_010)
     page.get_by_role("button", name="Reject").click()
 
     expect(page).to_have_title("Inbox")

@@ -39,7 +39,7 @@ from flyteplugins.hitl._storage.records import Attachment
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.support.browser import browser_path
 from tests.support.files import GIF, HTML, MP4, PDF, SVG, png, wav
-from tests.unit.attachments import draft, draft_error, file_content, preview_json, with_attachments
+from tests.unit.attachments import draft, draft_error, file_content, preview_json, save_attachments, with_attachments
 from tests.unit.questions import question
 
 

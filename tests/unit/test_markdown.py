@@ -254,7 +254,7 @@ def test_the_check_itself_finds_harmful_html() -> None:
         pytest.param("|a|b|\n|-|-|\n" + "|1|2|\n" * 8_000, id="a table"),
         pytest.param("|a" * 256 + "\n" + "|-" * 256 + "\na" * 256, id="short rows"),
         pytest.param(f"[a]: http://example.org/{'x' * 20_000}\n" + "\n[a]" * 500, id="references"),
-        pytest.param("<http://xn--ib9b.com>", id="half a surrogate pair"),
+        pytest.param("See\n<http://xn--ib9b.com>", id="half a surrogate pair"),
     ],
 )
 def test_text_that_is_too_costly_to_parse_is_shown_as_written(text: str) -> None:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import socket
 import sys
+import time
 import webbrowser
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import urljoin, urlsplit
 
 import httpx
 import pytest
@@ -78,6 +81,19 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
                     kept.shutdown(socket.SHUT_WR)
                 app.restart()
         assert app.port != port
+
+
+def test_a_script_keeps_its_port_after_its_last_proof(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("flyteplugins.hitl.app.server._PROOF_SECONDS", 600)
+    with local_app(str(tmp_path)) as app, ThreadPoolExecutor(1) as thread:
+        link = app.link(app.ask()).url
+        state = urljoin(link, re.findall(r'data-state="(.*?)"', httpx.get(link).text)[0])
+        assert httpx.get(state).json()["proof"]
+        thread.submit(app.stop)
+        while httpx.get(state).json()["proof"]:
+            time.sleep(0.2)
+        assert httpx.get(link).status_code == 200
+        monkeypatch.undo()
 
 
 def test_nobody_else_can_listen_on_the_port_of_a_script_for_localhost(tmp_path: Path) -> None:

@@ -224,7 +224,6 @@ async def state_for_page(
 ) -> PageState:
     """Tells an open page whether its question is still open, and proves that this app sent the page."""
     token = await token_of_key(http_request, request_id, key, STATE)
-    proof = proof_of_app(token, http_request)
     state = state_of(http_request)
     reply_by = time.monotonic() + PROOF_SECONDS
     try:
@@ -234,11 +233,11 @@ async def state_for_page(
         reading = _read_state(state, request, submission, is_brief=True)
         response, check, current = await with_timeout(reply_by - time.monotonic(), reading)
     except (StoreError, TooManyRequests, asyncio.TimeoutError):
-        return PageState(proof=proof)
+        return PageState(proof=proof_of_app(token, http_request))
     if response is None and state.ended_runs is not None:
         state.ended_runs.check_soon(request)
     checked = "" if check is None else f"{check.number} {check.state}"
-    return PageState(proof=proof, status=current, check=checked)
+    return PageState(proof=proof_of_app(token, http_request), status=current, check=checked)
 
 
 async def _read_state(

@@ -48,6 +48,7 @@ from .state import (
     owner_of,
     read_request,
     reserve_disk,
+    responder_of,
     state_of,
     take_turn,
     turn,
@@ -229,6 +230,7 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 
     If the form has files, this keeps what it has read as a `FormAttempt`, so that an error page can return it.
     """
+    responder_of(http_request)  # With a sign-in, this keeps other websites from filling in the form.
     media_type, _, options = http_request.headers.get("content-type", "").partition(";")
     media_type = media_type.strip().lower()
     if media_type not in ("application/x-www-form-urlencoded", "multipart/form-data") or len(options) > _TINY_BYTES:

@@ -235,7 +235,10 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
             typed = body.model_copy(update={"secrets": body.secrets | secrets})
     if typed is None:
         # Anyone can cause this short page, so it must not fill the queue of the threads.
-        return HTMLResponse(markup(http_request, "error.html", error=error, typed=None), error.status)
+        is_unsent = http_request.method == "POST" and isinstance(error, (StoreUnavailable, TooManyRequests))
+        return HTMLResponse(
+            markup(http_request, "error.html", error=error, typed=None, is_unsent=is_unsent), error.status
+        )
     uploads = {name for name, text in typed.entries if UPLOAD_ID.fullmatch(text)}
     return await render(
         http_request,

@@ -39,11 +39,12 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import max_connections
+from .state import Proofs, max_connections
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
 _CONFIRMATION_SECONDS = 3.0  # How long a finished script waits for browsers to load the confirmation.
+_PROOF_SECONDS = 1.0  # See `Proofs`.
 _SHUTDOWN_SECONDS = 8  # For open requests. Kubernetes and Docker kill a process after 10 seconds or more.
 
 SILENT_SECONDS = 15.0
@@ -309,6 +310,7 @@ class EmbeddedServer(_Server):
         app = create_app(service, settings=replace(settings, identity_header=None), is_local=True)
         super().__init__(app)
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
+        self._proofs: Proofs = app.state.hitl.proofs
         self._is_stopped = is_stopped
         self._stop_at = math.inf
 
@@ -319,7 +321,8 @@ class EmbeddedServer(_Server):
                 self._stop_at = math.inf
             else:
                 self._stop_at = min(self._stop_at, time.monotonic() + _CONFIRMATION_SECONDS)
-                self.should_exit = not self._unconfirmed or time.monotonic() >= self._stop_at
+                self._proofs.have_ended |= not self._unconfirmed or time.monotonic() >= self._stop_at
+                self.should_exit = self._proofs.have_ended and time.monotonic() >= self._proofs.last_at + _PROOF_SECONDS
         return await super().on_tick(counter)
 
     def run(self, sockets: list[socket.socket] | None = None) -> None:

@@ -144,6 +144,14 @@ class Limits:
         return owner in busy and not busy.issuperset(self.requests)
 
 
+@dataclass
+class Proofs:
+    """A page sends its token right after a proof, so a script must keep its port for a moment after the last one."""
+
+    last_at: float = float("-inf")
+    have_ended: bool = False
+
+
 @dataclass(frozen=True, kw_only=True)
 class AppState:
     """The state of an app.
@@ -163,6 +171,7 @@ class AppState:
     is_local: bool = False
     unconfirmed: set[str] = field(default_factory=set)
     limits: Limits = field(default_factory=Limits)
+    proofs: Proofs = field(default_factory=Proofs)
 
 
 def state_of(connection: HTTPConnection) -> AppState:
@@ -344,6 +353,10 @@ def proof_key_of_app(token: str, connection: HTTPConnection) -> str:
 
 def proof_of_app(token: str, connection: HTTPConnection) -> str:
     """Proves to a page that it's talking to an app for this store. The page's challenge prevents replays."""
+    proofs = state_of(connection).proofs
+    if proofs.have_ended:
+        return ""
+    proofs.last_at = time.monotonic()
     return derive_key(proof_key_of_app(token, connection), connection.query_params.get("challenge", ""))
 
 

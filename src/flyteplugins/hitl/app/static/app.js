@@ -4,6 +4,8 @@
 const CHECK_EVERY_MS = 4000;
 const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
+const DOUBLE_CLICK_MS = 300;
+const REPEAT_MS = 2000;
 const SOON_MS = 5 * 60 * 1000;
 const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
 const IS_REVISIT = ["reload", "back_forward"].includes(performance.getEntriesByType("navigation")[0]?.type);
@@ -220,9 +222,22 @@ function holdLinks(connection) {
   document.addEventListener("auxclick", (event) => { if (event.button === 1) hold(event); });
 }
 
+// People keep clicking while the app is slow, and the inbox may open the next question between two clicks. So this keeps
+// the time of the last such click, and returns it.
+function lastRepeat(time) {
+  try {
+    if (time) sessionStorage.setItem("hitl repeat", time);
+    return Number(sessionStorage.getItem("hitl repeat"));
+  } catch {
+    return 0; // Storage is turned off.
+  }
+}
+
 // Sends the form once, after checking that the app is still there. If it isn't, the page keeps everything typed.
 function sendOnce(form, connection) {
   let step = "typing";
+  let sentAt = 0;
+  const repeatedAt = sent ? lastRepeat() : 0;
   form.addEventListener("input", () => { if (step === "checking") step = "changed"; });
   const stop = () => {
     step = "typing";
@@ -234,7 +249,13 @@ function sendOnce(form, connection) {
       return;
     }
     event.preventDefault();
+    if (step !== "typing" && Date.now() - sentAt > DOUBLE_CLICK_MS) lastRepeat(Date.now());
     if (step !== "typing" || form.getAttribute("aria-busy") === "true") return;
+    if (Math.abs(Date.now() - repeatedAt) < REPEAT_MS) {
+      showNotice("This is the next question, so your click didn’t count. Read it, and then answer.", null, "error");
+      return;
+    }
+    sentAt = Date.now();
     if (bytesToSend(form) > Number(form.dataset.maxBytes)) {
       showNotice("Your answer is too large to send. Shorten it and try again.", null, "error");
       return;
