@@ -112,7 +112,7 @@ class TestPandas:
         assert apply_changes(frame, changes)["severity"].isna().tolist() == [False, True]
 
     def test_many_categories_take_little_memory(self) -> None:
-        table = table_of(pd.DataFrame({"id": pd.Categorical(map(str, range(50_000)))}).head(2))
+        table = table_of(pd.DataFrame({"id": pd.Categorical(list(map(str, range(50_000))))}).head(2))
         tracemalloc.start()
         changes = read_changes(table, {"edited": [[0, 0, "777"]]})
         problems = reasons(table, {"edited": [[0, 0, "x"], [1, 0, []]]})
