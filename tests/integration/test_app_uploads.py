@@ -10,6 +10,7 @@ from typing import Annotated, Any
 
 import pytest
 from flyte.io import File
+from pydantic import BaseModel
 
 from flyteplugins.hitl import Upload
 from tests.support.files import PDF, PNG, in_chunks, sample_bytes, stored_uploads, upload_file, uploaded_id
@@ -79,6 +80,20 @@ def test_limits_of_the_answered_field_apply(site: Site) -> None:
     problem = parse_problem(site.send_json(loose, [upload_id, upload_id]), 422)
     assert [error["field"] for error in problem["errors"]] == ["value.1"]
     assert site.outcome(loose) is None
+
+
+class Folder(BaseModel):
+    small: Small | None = None
+    large: File | None = None
+    inner: Folder | None = None
+
+
+def test_limits_apply_at_any_depth(site: Site) -> None:
+    link = site.ask(Folder)
+    value: dict[str, Any] = {"small": uploaded_id(site, link, PNG, field="value.large")}
+    for _ in range(25):
+        value = {"inner": value}
+    assert site.send_json(link, value).status_code == 422
 
 
 @pytest.mark.parametrize("field", ["value.scan", "scan"])

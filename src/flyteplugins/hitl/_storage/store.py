@@ -248,7 +248,9 @@ class Store:
         if self._is_checked:
             return
         try:
-            earlier = await self.read(_CHECK_PATH, StoreCheck)
+            if await self.read(_CHECK_PATH, StoreCheck) is None:
+                await self.probe()
+                await self._record_check()
         except DamagedRecord:
             detail = (
                 f"{self.backend.display_path(_CHECK_PATH)} isn't valid. If there is no such object, {_NOT_A_STORE}. "
@@ -257,9 +259,6 @@ class Store:
             if self.backend.folder is None:  # It may be a gateway's reply during an outage.
                 raise StoreUnavailable(detail, REFUSED_SECONDS) from None
             raise DamagedRecord(detail) from None
-        if earlier is None:
-            await self.probe()
-            await self._record_check()
         self._is_checked = True
 
     async def _record_check(self) -> None:
