@@ -87,8 +87,13 @@ def _parser() -> MarkdownIt:
 
 def _count_cells(state: StateCore) -> None:
     """Counts before parsing, because the parser fills up the short rows of a table."""
-    blocks = (block.split("\n") for block in state.src.split("\n\n"))
-    _count(state.env, sum(len(lines) * max(line.count("|") for line in lines) for lines in blocks) // 2)
+    cells = columns = 0
+    for line in state.src.split("\n"):
+        if not line.strip(" \t>|:-"):  # The line under a header, or an empty one.
+            columns = max(columns, line.count("|")) if line else 0
+        cells += columns
+    if cells > _MAX_STEPS:
+        raise _TooManySteps
 
 
 def _count_links(state: StateCore) -> None:

@@ -42,6 +42,14 @@ _RERUN_WARNING = (
 class ToolCall:
     """A tool call. Only the process that creates a start record may run the tool, once.
 
+    A call's ID comes from its arguments, and from how many identical calls came before it in this attempt. So a
+    restarted agent finds the records of its earlier calls:
+
+    - `asked`: a person was asked, so no rule may approve the call anymore.
+    - `start.N` and `result`: the tool was started for the Nth time, and has finished.
+    - `failed`: the call failed before the tool started. The agent's next identical call was a retry of it.
+    - `warned`: the call's question says that it may have run already.
+
     Attributes:
         result: What the caller gets if the tool doesn't run.
     """

@@ -237,7 +237,7 @@ function lastRepeat(time) {
 function sendOnce(form, connection) {
   let step = "typing";
   let sentAt = 0;
-  const repeatedAt = sent ? lastRepeat() : 0;
+  let repeatedAt = sent ? lastRepeat() : 0;
   form.addEventListener("input", () => { if (step === "checking") step = "changed"; });
   const stop = () => {
     step = "typing";
@@ -252,7 +252,8 @@ function sendOnce(form, connection) {
     if (step !== "typing" && Date.now() - sentAt > DOUBLE_CLICK_MS) lastRepeat(Date.now());
     if (step !== "typing" || form.getAttribute("aria-busy") === "true") return;
     if (Math.abs(Date.now() - repeatedAt) < REPEAT_MS) {
-      showNotice("This is the next question, so your click didn’t count. Read it, and then answer.", null, "error");
+      repeatedAt = Date.now();
+      showNotice("This is the next question, so your click didn’t count. Read it, wait a moment, and then answer.", null, "error");
       return;
     }
     sentAt = Date.now();

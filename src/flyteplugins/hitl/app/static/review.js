@@ -97,8 +97,8 @@ class Review {
       this.show(Number(link.dataset.item) - 1);
     });
     document.addEventListener("keydown", (event) => pressKey(this, event));
-    for (const kind of ["pointerdown", "keydown", "input"]) {
-      document.addEventListener(kind, (event) => { if (!event.repeat && event.target.closest("input, textarea, select")) this.actions += 1; }, true);
+    for (const kind of ["pointerdown", "input"]) {
+      document.addEventListener(kind, (event) => { if (event.target.closest("input, textarea, select")) this.actions += 1; }, true);
     }
   }
 
@@ -291,7 +291,9 @@ class Review {
       this.undoStack.pop();
       return showProblem(form, this.problem, isIdle);
     }
-    return isIdle ? this.goOn(number, "Saved. ") : this.draw();
+    if (isIdle) return this.goOn(number, "Saved. ");
+    this.draw();
+    return announce(`Item ${number + 1} is saved.`);
   }
 
   choose(key) {
@@ -435,11 +437,14 @@ class Review {
   }
 
   async submit() {
-    if (this.mustWaitForRows()) return undefined;
-    hideNotice();
     const form = document.getElementById("review-submit");
+    if (this.isSubmitting || this.mustWaitForRows()) return undefined;
+    hideNotice();
+    this.isSubmitting = true;
     form.setAttribute("aria-busy", "true");
+    this.actions += 1; // A decision that is still being saved must not go on to the next item.
     const isIdle = await this.isIdleDuring(this.queue.flush().then(() => this.queue.isEmpty && this.refresh()));
+    this.isSubmitting = false;
     form.removeAttribute("aria-busy");
     if (this.queue.isClosed) return this.showClosed();
     if (!isIdle) return showNotice("The review wasn’t submitted, because you continued to work on it. Submit it again when you’re done.", null, "error");
