@@ -75,6 +75,7 @@ def test_another_app_confirms_no_decision_during_a_submission(broken: FaultySite
         other.clock.advance_to(datetime.now(timezone.utc))
         submitted = thread.submit(broken.site.client.post, "/review/submit", data=access | {"seen": "0"})
         assert is_writing.wait(60)
+        assert httpx.post(f"{other.endpoint}/review/submit", data=access | {"seen": "9"}, timeout=60).status_code == 409
         saved = httpx.post(f"{other.endpoint}/review/decide", data=access | {"item": "1", "value": "true"}, timeout=60)
         may_write.set()
         assert submitted.result().status_code == 303

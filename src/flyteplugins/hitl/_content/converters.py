@@ -346,8 +346,6 @@ class Rows:
 
 
 def table(shown: Table, workspace: Workspace) -> Draft:
-    if type(shown.rows) is not int or not 1 <= shown.rows <= MAX_ROWS:
-        raise CannotShow(f"`rows={short_repr(shown.rows)}` is not a number of rows. Pass one from 1 to {MAX_ROWS:,}.")
     try:
         rows = _read_rows(shown.frame, shown.rows, workspace)
         names = [truncate(name, MAX_CELL_CHARACTERS) for name in rows.columns[:MAX_COLUMNS]]
@@ -675,6 +673,8 @@ def to_draft(shown: Any, workspace: Workspace, *, is_guess: bool = False) -> Dra
     Args:
         is_guess: Whether `to_show_object` chose the class.
     """
+    if isinstance(shown, Table) and (type(shown.rows) is not int or not 1 <= shown.rows <= MAX_ROWS):
+        raise CannotShow(f"`rows={short_repr(shown.rows)}` is not a number of rows. Pass one from 1 to {MAX_ROWS:,}.")
     try:
         return CONVERTERS[type(shown)](shown, workspace)
     except CannotShow as error:

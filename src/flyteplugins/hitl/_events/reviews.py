@@ -155,19 +155,11 @@ async def submit_review(
         InvalidAnswer: Some items are undecided, but all decisions are required.
     """
     await service.authorize(request, credentials)
-    review = review_of(request)
+    await _state_to_submit(service, request, seen)  # A submission that can't succeed must not delete another's marker.
     async with _submitting(service, request):
-        state = await service.progress.review_state(request.request_id)
-        if state.number != seen and await service.response(request) is None:
-            raise ReviewMoved(
-                f"Someone else made decisions on “{request.question.name}” since you last looked, so nothing was "
-                "submitted. This page now shows all decisions. Check them, and submit again."
-            )
-        left = review.count - len(state.decided)
-        if left and not review.allow_partial:
-            raise InvalidAnswer(FieldError(field="value", reason=undecided_message(left, review.count)))
+        state = await _state_to_submit(service, request, seen)
         submission = Submission(
-            value=[state.decided.get(number) for number in range(review.count)],
+            value=[state.decided.get(number) for number in range(review_of(request).count)],
             rows=await in_thread(state.answer_rows),
             channel=Channel.FORM,
             comment=comment,
@@ -175,6 +167,19 @@ async def submit_review(
             idempotency_key=idempotency_key,
         )
         return await service.answer(request, credentials, submission)
+
+
+async def _state_to_submit(service: Service, request: Request, seen: int) -> ReviewState:
+    state, review = await service.progress.review_state(request.request_id), review_of(request)
+    if state.number != seen and await service.response(request) is None:
+        raise ReviewMoved(
+            f"Someone else made decisions on “{request.question.name}” since you last looked, so nothing was "
+            "submitted. This page now shows all decisions. Check them, and submit again."
+        )
+    left = review.count - len(state.decided)
+    if left and not review.allow_partial:
+        raise InvalidAnswer(FieldError(field="value", reason=undecided_message(left, review.count)))
+    return state
 
 
 @asynccontextmanager

@@ -45,8 +45,8 @@ MAX_CELL_CHARACTERS = 10_000
 MAX_TIMESTAMPS = 100_000
 """Edited and added timestamps in one answer. They take much longer to validate than other cells."""
 
-MAX_CATEGORIES = 1_000_000
-"""In all columns together. The app needs about 150 bytes for each."""
+MAX_CATEGORIES = 500_000
+"""In all columns together. The app needs about 200 bytes for each."""
 
 _MAX_LENIENT_CHOICES = 200
 """Up to this many categories, a cell accepts the same spellings as a form. That takes about 700 bytes for each."""
