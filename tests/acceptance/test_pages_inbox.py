@@ -164,7 +164,7 @@ def test_impatient_clicks_do_not_answer_the_next_question(app: LocalApp, page: P
     page.wait_for_url(f"**/{second.request_id}*")
     page.unroute("**/state?*")
     page.get_by_role("button", name="Approve").click()
-    expect(page.locator("#live")).to_contain_text("This is the next question")
+    expect(page.locator("#live")).to_contain_text("This is a new question")
     page.clock.set_fixed_time(1_000_010)
     page.get_by_role("button", name="Reject").click()
 

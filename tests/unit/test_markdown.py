@@ -227,6 +227,10 @@ def test_supported_markdown(text: str, tags: set[str]) -> None:
     assert ParsedHtml(render_markdown(text)).tags == tags
 
 
+def test_long_tables_are_rendered() -> None:
+    assert len(ParsedHtml(render_markdown("|a" * 10 + "\n" + "|-" * 10 + ("\n" + "|1" * 10) * 450)).all("tr")) == 451
+
+
 def test_wide_tables_can_be_scrolled_with_the_keyboard() -> None:
     (table,) = ParsedHtml(render_markdown("| a |\n|---|\n| 1 |")).all("table")
 
@@ -257,7 +261,7 @@ def test_the_check_itself_finds_harmful_html() -> None:
         pytest.param("See\n<http://xn--ib9b.com>", id="half a surrogate pair"),
     ],
 )
-def test_text_that_is_too_costly_to_parse_is_shown_as_written(text: str) -> None:
+def test_text_that_the_parser_cannot_handle_is_shown_as_written(text: str) -> None:
     render_markdown("")
     tracemalloc.start()
     html = render_markdown(text)

@@ -14,7 +14,7 @@ import struct
 import threading
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, is_dataclass, replace
+from dataclasses import dataclass, fields, is_dataclass, replace
 from difflib import SequenceMatcher
 from functools import partial
 from pathlib import Path
@@ -469,7 +469,7 @@ def _read_csv(file: TextIO, delimiter: str) -> Iterator[list[str]]:
         while line := file.readline(_MAX_ROW_CHARACTERS + 1):
             characters += len(line)
             if characters > _MAX_ROW_CHARACTERS:
-                raise csv.Error(f"a row has more than {_MAX_ROW_CHARACTERS:,} characters")
+                raise CannotShow(f"a row has over {_MAX_ROW_CHARACTERS:,} characters. Show it with `hitl.show.File`.")
             yield line
 
     for row in csv.reader(lines(), delimiter=delimiter):
@@ -678,7 +678,7 @@ def to_draft(shown: Any, workspace: Workspace, *, is_guess: bool = False) -> Dra
     try:
         return CONVERTERS[type(shown)](shown, workspace)
     except CannotShow as error:
-        content = next(iter(vars(shown).values()))
+        content = getattr(shown, fields(shown)[0].name)  # Each class has its own name for it.
         # People may upload anything, and an error would fail every retry of the task.
         if isinstance(shown, Diff) or not (is_a(content, "flyte", "File") or (is_guess and is_source(content))):
             raise

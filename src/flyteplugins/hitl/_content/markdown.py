@@ -89,8 +89,10 @@ def _count_cells(state: StateCore) -> None:
     """Counts before parsing, because the parser fills up the short rows of a table."""
     cells = columns = 0
     for line in state.src.split("\n"):
-        if not line.strip(" \t>|:-"):  # The line under a header, or an empty one.
-            columns = max(columns, line.count("|")) if line else 0
+        if not line:
+            columns = 0
+        elif "-" in line and not line.strip(" \t>|:-"):  # The line under a header.
+            columns = max(columns, line.count("|"))
         cells += columns
     if cells > _MAX_STEPS:
         raise _TooManySteps

@@ -35,7 +35,7 @@ _SYNC_SECONDS = 300.0
 """How long a measured difference is trusted."""
 
 _WRONG_BY = timedelta(seconds=2)
-"""A clock that is further off is measured as often as after a failure, because NTP may be speeding it up by 8%."""
+"""A clock that is off by more than this is measured more often, because NTP may be correcting it."""
 
 _RETRY_SECONDS = 15.0
 """The pause after a failed measurement, unless a deadline depends on it."""

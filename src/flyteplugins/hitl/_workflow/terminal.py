@@ -432,7 +432,9 @@ class Terminal:
         while self._prompted is question:
             try:
                 return await question.service.answer(question.request, credentials, submission)
-            except StoreUnavailable:
+            except StoreUnavailable as error:
+                if not error.retry_for_seconds:
+                    raise
                 if not has_failed:
                     await print_message("The store is unavailable. Still sending your answer, so don't type it again.")
                 has_failed = True

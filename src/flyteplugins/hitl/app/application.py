@@ -46,7 +46,7 @@ def create_app(
 
     Args:
         ended_runs: Closes the questions of ended Flyte runs when someone opens them. `None` leaves them open.
-        is_local: See `AppState`.
+        is_local: Whether the app listens on 127.0.0.1.
     """
     app = _App(
         title="Human-in-the-loop events for Flyte",

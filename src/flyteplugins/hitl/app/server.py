@@ -44,7 +44,7 @@ from .state import Proofs, max_connections
 logger = logging.getLogger("flyteplugins.hitl.app")
 
 _CONFIRMATION_SECONDS = 3.0  # How long a finished script waits for browsers to load the confirmation.
-_PROOF_SECONDS = 1.0  # See `Proofs`.
+_KEEP_PORT_SECONDS = 1.0  # See `Proofs`.
 _SHUTDOWN_SECONDS = 8  # For open requests. Kubernetes and Docker kill a process after 10 seconds or more.
 
 SILENT_SECONDS = 15.0
@@ -322,7 +322,9 @@ class EmbeddedServer(_Server):
             else:
                 self._stop_at = min(self._stop_at, time.monotonic() + _CONFIRMATION_SECONDS)
                 self._proofs.have_ended |= not self._unconfirmed or time.monotonic() >= self._stop_at
-                self.should_exit = self._proofs.have_ended and time.monotonic() >= self._proofs.last_at + _PROOF_SECONDS
+                self.should_exit = (
+                    self._proofs.have_ended and time.monotonic() >= self._proofs.last_at + _KEEP_PORT_SECONDS
+                )
         return await super().on_tick(counter)
 
     def run(self, sockets: list[socket.socket] | None = None) -> None:
@@ -342,7 +344,7 @@ def serve(
     Args:
         service: `None` runs an app that explains how to configure a store.
         on_listening: Called once the app accepts connections and handles signals.
-        is_local: See `AppState`.
+        is_local: Whether it listens on 127.0.0.1.
     """
     if service is None:
         server = _StandaloneServer(_app_without_store())

@@ -114,8 +114,7 @@ async def answer(
 
 def _may_have_arrived(request: Request, error: StoreUnavailable) -> StoreUnavailable:
     return StoreUnavailable(
-        f"This may have worked anyway, so a name may now mean the next question. To try again, use the ID "
-        f"{request.request_id}. {error.detail}"
+        f"The command may still have succeeded. To retry, use the ID {request.request_id}, not a name. {error.detail}"
     )
 
 

@@ -253,7 +253,7 @@ function sendOnce(form, connection) {
     if (step !== "typing" || form.getAttribute("aria-busy") === "true") return;
     if (Math.abs(Date.now() - repeatedAt) < REPEAT_MS) {
       repeatedAt = Date.now();
-      showNotice("This is the next question, so your click didn’t count. Read it, wait a moment, and then answer.", null, "error");
+      showNotice("This is a new question, so your last click was ignored. Read it before you answer.", null, "error");
       return;
     }
     sentAt = Date.now();

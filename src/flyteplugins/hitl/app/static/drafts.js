@@ -102,6 +102,7 @@ class Draft {
       // The page has other rows or files than before, so load it again.
       connection.check().then(() => {
         this.blank = this.entries;
+        delete this.form.dataset.typed;
         this.save();
         location.reload();
       }, () => {});

@@ -381,7 +381,7 @@ class Review {
     const number = this.number;
     if (!this.decided.has(number)) return announce("Decide on this item first.");
     const search = this.similarTo(number).catch(() => null);
-    if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you continued before they were found.");
+    if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you moved on during the search.");
     const alike = await search;
     if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
     const rest = alike.filter((each) => each !== number && !this.decided.has(each));
