@@ -557,6 +557,19 @@ def test_a_late_reply_does_not_interrupt_typing(app: LocalApp, page: Page, butto
     expect(page.get_by_label("Customer")).to_have_value("Firm and sons and daughters")
 
 
+def test_typing_does_not_confirm_the_dialog(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(1))
+    save_decisions(app, request, {0: True})
+    app.open(page, request)
+    ready(page)
+    page.locator("#review-send").click()
+    expect(page.get_by_role("dialog")).to_be_visible()
+    page.keyboard.type("before noon and")
+    confirm(page, "Cancel")
+
+    assert app.is_open(request)
+
+
 def test_the_decision_on_another_item_is_not_applied_to_similar_items(app: LocalApp, page: Page) -> None:
     request = app.review(["cat", "dog", "cat"], str, initial=["Cat", "Dog", "?"])
     save_decisions(app, request, {0: "Cat"})

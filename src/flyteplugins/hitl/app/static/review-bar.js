@@ -38,6 +38,12 @@ function askFirst(question, yes) {
   document.getElementById("review-question").textContent = question;
   document.getElementById("review-yes").textContent = yes;
   dialog.returnValue = "";
+  // Someone who hasn't noticed the dialog and keeps typing must not confirm it with the next space.
+  let isTyping = false;
+  dialog.onkeydown = dialog.onkeyup = (event) => {
+    if (event.key === " " && isTyping) event.preventDefault();
+    else if (event.type === "keydown") isTyping = event.key !== " " && event.key.length === 1;
+  };
   dialog.showModal();
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true });
