@@ -678,5 +678,29 @@ class TestWhatPeopleSend:
 
         assert peak < 20_000_000
 
+    def test_cells_without_a_header_are_shown(self, tmp_path: Path) -> None:
+        (tmp_path / "long.csv").write_text("payee\nAna\nBo,Mallory\n")
+
+        assert preview_json(draft(tmp_path / "long.csv"))["rows"] == [["Ana", None], ["Bo", "Mallory"]]
+
+    @pytest.mark.parametrize("separator", ["\u2028", "\f", "\r"])
+    def test_a_diff_shows_a_line_break_that_was_replaced(self, separator: str) -> None:
+        made = draft(show.Diff("-- a comment\nWHERE is_test", f"-- a comment{separator}WHERE is_test"))
+
+        assert (made.details["removed"], made.details["added"]) == (2, 1)
+        assert f"{ord(separator):04X}".encode() in made.preview
+
+    def test_the_header_of_an_image_takes_little_memory(self) -> None:
+        def box(kind: bytes, content: bytes) -> bytes:
+            return (len(content) + 8).to_bytes(4, "big") + kind + content
+
+        items = box(b"iloc", b"\0" * 7 + b"\x10" + b"".join(bytes([0, n, 0, 0, 255, 255]) for n in range(16)))
+        tracemalloc.start()
+        draft_error(box(b"ftyp", b"avif\0\0\0\0avif") + box(b"meta", b"\0" * 4 + items))
+        _, peak = tracemalloc.get_traced_memory()
+        tracemalloc.stop()
+
+        assert peak < 20_000_000
+
     def test_empty_text(self) -> None:
         assert draft("").preview == b"(empty)"

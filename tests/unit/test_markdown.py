@@ -258,6 +258,7 @@ def test_the_check_itself_finds_harmful_html() -> None:
         pytest.param("|a|b|\n|-|-|\n" + "|1|2|\n" * 8_000, id="a table"),
         pytest.param("|a" * 256 + "\n" + "|-" * 256 + "\na" * 256, id="short rows"),
         pytest.param(f"[a]: http://example.org/{'x' * 20_000}\n" + "\n[a]" * 500, id="references"),
+        pytest.param("> # a\nb\n" * 300, id="quotes that look for their end"),
         pytest.param("See\n<http://xn--ib9b.com>", id="half a surrogate pair"),
     ],
 )

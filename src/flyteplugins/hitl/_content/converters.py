@@ -232,6 +232,8 @@ _CONTEXT_LINES = 3
 _MAX_MARKED = 500
 """Changed words are only marked in lines up to this length."""
 _MAX_LINE = 2_000
+_HIDDEN = re.compile(r"[\0-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
+"""Characters that look like a line break or like nothing, or that change the direction of the text."""
 _WORDS = re.compile(r"\w+|\s+|[^\w\s]")
 
 Segment = list[Any]
@@ -250,7 +252,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
         name = Path(workspace.name_file(source, shown.name, ".txt" if is_text else ".json").file_name)
         files.append(replace(source, media_type=TEXT, file_name=f"{name.stem}.{side}{name.suffix}"))
     before, after = (file.head(MAX_DIFF_BYTES + 1) for file in files)
-    old, new = (side.decode(errors="replace").splitlines() for side in (before, after))
+    old, new = (_visible_lines(side) for side in (before, after))
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
     shown_rows = _rows_that_fit(rows[:MAX_DIFF_ROWS])
@@ -266,6 +268,13 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
             "is_cut": len(shown_rows) < len(rows),
         },
     )
+
+
+def _visible_lines(content: bytes) -> list[str]:
+    """Splits text as shells and databases do. Otherwise, a line could seem to follow a comment that it's part of."""
+    lines = content.decode(errors="backslashreplace").replace("\r\n", "\n")
+    lines = _HIDDEN.sub(lambda found: f"<U+{ord(found[0]):04X}>", lines)
+    return lines.removesuffix("\n").split("\n") if lines else []
 
 
 def _lines_source(value: Any, workspace: Workspace) -> Source:
@@ -442,20 +451,19 @@ def _polars_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
 
 def _csv_rows(source: Source, limit: int) -> Rows:
     """A CSV file, stored as it is."""
-    first: list[tuple[Cell, ...]] = []
+    rows: list[list[Cell]] = []
     count = 0
     try:
         with io.TextIOWrapper(source.open(), encoding="utf-8-sig", newline="") as file:
             reader = _read_csv(file, "\t" if source.suffix == ".tsv" else ",")
             names = next(reader, [])
-            width = min(len(names), MAX_COLUMNS)
             for count, row in enumerate(reader, 1):
                 if count <= limit:
-                    # Rows may be shorter or longer than the header.
-                    padded = [*row[:width], *[""] * (width - len(row))]
-                    first.append(tuple(truncate(cell, MAX_CELL_CHARACTERS) or None for cell in padded))
+                    rows.append([truncate(cell, MAX_CELL_CHARACTERS) or None for cell in row[:MAX_COLUMNS]])
+                    names += [""] * (len(row) - len(names))  # Other programs read cells without a header, too.
     except (OSError, UnicodeDecodeError, csv.Error) as error:
         raise CannotShow(f"it is not a CSV file in UTF-8: {error}. Show it with `hitl.show.File`.") from None
+    first = [(*row, *[None] * (min(len(names), MAX_COLUMNS) - len(row))) for row in rows]
     are_numbers = [_are_numbers(cells) for cells in zip(*first, strict=True)] or [False] * len(names)
     return Rows(names, are_numbers, first, count, replace(source, media_type=CSV))
 
@@ -556,7 +564,8 @@ def _pixels(source: Source) -> tuple[int, int]:
 
     try:
         with source.open() as file:
-            width, height = imagesize.get(file)
+            # To find the rotation of a crafted AVIF file, the library needs gigabytes.
+            width, height = imagesize.get(file, exif_rotation=source.media_type != "image/avif")
     except Exception:  # Damaged files make the library raise anything.
         width, height = -1, -1
     if width < 1 or height < 1:

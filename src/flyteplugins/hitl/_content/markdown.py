@@ -78,7 +78,9 @@ def _parser() -> MarkdownIt:
     parser.inline.ruler.before("link", "attached_image", _attached_image)
     # The first rules run at every step.
     parser.inline.ruler.before("text", "count", lambda state, silent: _count(state.env))
-    parser.block.ruler.before("table", "count", lambda state, start, end, silent: _count(state.env))
+    # With `alt`, the rule also runs while the parser looks for the end of these blocks.
+    blocks = ["paragraph", "reference", "blockquote", "list"]
+    parser.block.ruler.before("table", "count", lambda state, start, end, silent: _count(state.env), {"alt": blocks})
     parser.core.ruler.before("block", "count_cells", _count_cells)
     parser.core.ruler.after("block", "count", _count_blocks)
     parser.core.ruler.after("inline", "count_links", _count_links)

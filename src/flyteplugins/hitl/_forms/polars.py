@@ -14,7 +14,7 @@ import polars as pl
 from .frames import Cell, Column, FrameChanges, FrameTable, as_cells, as_text, as_values, find_zone
 
 _SIZED = re.compile(r"(U?)(Int|Float)([0-9]+)")
-_MAX_EMPTY_BYTES = 256
+_MAX_EMPTY_VALUES = 64
 
 
 def table(frame: pl.DataFrame) -> FrameTable:
@@ -67,8 +67,13 @@ def _describe_column(series: pl.Series) -> dict[str, Any]:
         if choices and all(map(str.strip, choices)):
             return {"kind": "choice", "choices": choices}
     # An empty cell in an `Array` column takes as much memory as a full one, so new rows could use up all memory.
-    can_be_empty = dtype != pl.Object and series.clear(1).estimated_size() <= _MAX_EMPTY_BYTES
-    return {"kind": "other", "nullable": can_be_empty}
+    return {"kind": "other", "nullable": dtype != pl.Object and _values_per_cell(dtype) <= _MAX_EMPTY_VALUES}
+
+
+def _values_per_cell(dtype: Any) -> int:
+    if isinstance(dtype, pl.Struct):
+        return sum(_values_per_cell(field.dtype) for field in dtype.fields)
+    return dtype.size * _values_per_cell(dtype.inner) if isinstance(dtype, pl.Array) else 1
 
 
 def _values(series: pl.Series, column: Column) -> list[Any]:
