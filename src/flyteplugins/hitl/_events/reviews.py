@@ -131,7 +131,7 @@ async def save_decisions(
         raise TooManyRequests(
             "This review was submitted, and the workflow is checking it. Later decisions only count if it's rejected."
         )
-    if submitting is not None and abs(service.clock.now() - submitting.started_at) < _SUBMITTING_TTL:
+    if submitting is not None and abs(await service.now(is_required=True) - submitting.started_at) < _SUBMITTING_TTL:
         raise TooManyRequests("This review is being submitted. Later decisions only count if that fails.")
     return state
 
@@ -189,7 +189,7 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
     They write a decision and then read this marker. The block reads the decisions after the marker is written. So
     either the block sees the decision, or they see the marker.
     """
-    path, now = _submitting_path(request.request_id), await service.now()
+    path, now = _submitting_path(request.request_id), await service.now(is_required=True)
     await service.store.overwrite(path, Submitting(nonce=new_nonce(), request_id=request.request_id, started_at=now))
     may_arrive = False
     try:
