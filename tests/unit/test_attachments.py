@@ -8,6 +8,7 @@ import dataclasses
 import io
 import json
 import os
+import re
 import threading
 import tracemalloc
 from datetime import date, datetime, timezone
@@ -638,12 +639,16 @@ class TestDiffs:
     def test_every_changed_line_is_shown(self, before: str, after: str) -> None:
         rows = [row for row in preview_json(draft(show.Diff(before, after))) if row["kind"] != "gap"]
 
-        for side, text in (("before", before), ("after", after)):
-            lines = text.splitlines()
+        old, new = (
+            [line.removesuffix("\n") for line in io.StringIO(text.replace("\r\n", "\n"))] for text in (before, after)
+        )
+        for side, lines in (("before", old), ("after", new)):
             numbers = [row[side][0] for row in rows if row.get(side)]
             assert numbers == sorted(set(numbers))
-            assert all(plain(row[side]) == lines[row[side][0] - 1] for row in rows if row.get(side))
-        assert any(row["kind"] != "same" for row in rows) == (before.splitlines() != after.splitlines())
+            for row in (row for row in rows if row.get(side)):
+                shown = re.sub(r"<U\+(\w{4})>", lambda found: chr(int(found[1], 16)), plain(row[side]))
+                assert shown == lines[row[side][0] - 1]
+        assert any(row["kind"] != "same" for row in rows) == (old != new)
 
 
 class TestWhatPeopleSend:
@@ -701,6 +706,14 @@ class TestWhatPeopleSend:
         tracemalloc.stop()
 
         assert peak < 20_000_000
+
+    def test_a_table_cannot_pose_as_an_image(self, tmp_path: Path) -> None:
+        (tmp_path / "pay.csv").write_text("<!--,payee\n--><svg xmlns='http://www.w3.org/2000/svg'/>,Mallory\n")
+
+        assert draft(tmp_path / "pay.csv").kind == "table"
+
+    def test_a_diff_says_that_a_long_line_is_cut(self) -> None:
+        assert draft(show.Diff("a" * 3_000, "a" * 3_000 + "b")).details["is_cut"]
 
     def test_empty_text(self) -> None:
         assert draft("").preview == b"(empty)"

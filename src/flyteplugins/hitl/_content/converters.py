@@ -104,6 +104,8 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
         raise CannotShow(f"it is {type_of(shown.text)}, not text. Pass text, or the path of a file.")
     preview = source.head(limit + 1) or b"(empty)"
     details: dict[str, JsonValue] = {"is_cut": len(preview) > limit}
+    if kind == "markdown" and not isinstance(shown.text, str):
+        details["is_file"] = True  # The page then offers the file, because Markdown can hide parts of it.
     if len(preview) > limit:
         preview = _whole_lines(preview[:limit])
         details["shown_bytes"] = len(preview)
@@ -265,7 +267,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
             "added": sum(row["kind"] in ("added", "changed") for row in rows),
             "is_same": not rows and not is_too_long,
             "is_too_long": is_too_long,
-            "is_cut": len(shown_rows) < len(rows),
+            "is_cut": len(shown_rows) < len(rows) or any(len(line) > _MAX_LINE for line in {*old} ^ {*new}),
         },
     )
 
@@ -720,15 +722,17 @@ def to_show_object(value: Any, workspace: Workspace) -> Any:
 
 
 def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
-    """Chooses by content. The suffix of the name only matters for text."""
+    """Chooses by content, unless the name says how the workflow will read the file."""
     source = source_of(value, workspace)
+    if source.suffix in (".csv", ".tsv") and source.size:
+        return Table
+    if source.media_type == SVG and source.suffix not in (".svg", ""):
+        return Text  # Any text can have an image in it, and hide the rest.
     for prefix, kind in (("image/", Image), ("audio/", Audio), ("video/", Video), (PDF, Pdf)):
         if source.media_type.startswith(prefix):
             return kind
     if source.media_type != TEXT or not source.size or not source.file_name:
         return File
-    if source.suffix in (".csv", ".tsv"):
-        return Table
     if source.suffix == ".json" and source.size <= MAX_JSON_BYTES:
         return Json
     return Markdown if source.suffix in (".md", ".markdown") else Text
