@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from pydantic import JsonValue
 from pydantic_core import to_json
 
-from .._core.concurrency import Slots, gather_limited, in_thread
+from .._core.concurrency import Slots, gather_limited, in_thread, with_timeout
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
 from .._forms.field_type import FormEntries, PageBudget
@@ -71,8 +71,9 @@ DECISION_LIMITS = (
 
 _MAX_ROWS_BYTES = 1024 * 1024  # Enough for a few lists in each of 10,000 decisions.
 _ITEMS_AT_ONCE = 500
+_CLEANUP_SECONDS = 2.0
 
-_SUBMITTING_TTL = timedelta(seconds=15)
+_SUBMITTING_TTL = timedelta(seconds=30)
 """How long a submission may still arrive after its app has crashed, or its write has timed out."""
 
 
@@ -199,8 +200,8 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
         raise
     finally:
         if not may_arrive:
-            with suppress(StoreError):
-                await service.store.delete(path)
+            with suppress(StoreError, asyncio.TimeoutError):  # A person is waiting, and the marker expires anyway.
+                await with_timeout(_CLEANUP_SECONDS, service.store.delete(path))
 
 
 async def changed_suggestions(service: Service, request: Request, response: Response) -> tuple[Change, ...]:
