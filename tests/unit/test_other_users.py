@@ -18,6 +18,7 @@ import pytest
 
 from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
 from flyteplugins.hitl.app import embedded
+from tests.support.cli import hitl
 from tests.support.sites import local_app
 from tests.support.stub_servers import endless_server
 
@@ -94,6 +95,16 @@ def test_a_script_keeps_its_port_after_its_last_proof(tmp_path: Path, monkeypatc
             time.sleep(0.2)
         assert httpx.get(link).status_code == 200
         monkeypatch.undo()
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="creates a socket for another user")
+def test_serve_does_not_leave_its_port_to_another_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with embedded.listen(None) as stranger:
+        give_to_stranger(stranger, monkeypatch)
+        done = hitl("serve", "--port", str(stranger.getsockname()[1]), store=str(tmp_path))
+
+    assert done.code == 1
+    assert "Another user has port" in done.errors
 
 
 def test_nobody_else_can_listen_on_the_port_of_a_script_for_localhost(tmp_path: Path) -> None:

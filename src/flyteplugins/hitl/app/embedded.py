@@ -90,7 +90,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
             listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
             port = listener.getsockname()[1]
             # Another user may have had the port since the last run, and browsers would reuse those connections.
-            is_safe = port != preferred or not _has_foreign_connections(port)
+            is_safe = port != preferred or not has_foreign_sockets(port)
             try:
                 # Browsers and SSH try this address first for `localhost`.
                 reserved.enter_context(socket.socket(socket.AF_INET6)).bind(("::1", port))
@@ -173,7 +173,8 @@ def _is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool
     return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
 
 
-def _has_foreign_connections(port: int) -> bool:
+def has_foreign_sockets(port: int) -> bool:
+    """Whether another user listens on a port, or has a connection on it. Only Linux shows that."""
     return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
 
 

@@ -42,6 +42,10 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         listener, reserved = embedded.take_port(port) if is_local else (embedded.bind(host, port), ExitStack())
         actual_port = listener.getsockname()[1]
         if port not in (0, actual_port):
+            if embedded.has_foreign_sockets(port):
+                listener.close()
+                reserved.close()
+                raise HitlError(f"Another user has port {port}, and would get all links to it. Use another --port.")
             server.logger.warning("Port %d is in use, so the app listens on port %d.", port, actual_port)
 
         def print_address() -> None:

@@ -6,6 +6,7 @@ const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
 const DOUBLE_CLICK_MS = 300;
 const REPEAT_MS = 2000;
+const PORT_IS_KEPT_MS = 800; // A script keeps its port for a second after its last proof.
 const SOON_MS = 5 * 60 * 1000;
 const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
 const IS_REVISIT = ["reload", "back_forward"].includes(performance.getEntriesByType("navigation")[0]?.type);
@@ -121,7 +122,8 @@ class Connection extends EventTarget {
     super();
     // Browsers use separate connections for requests without cookies. So a program that keeps the connection of a check
     // open until the script restarts never gets a request with the token. Proxies may need their cookies, though.
-    this.credentials = IS_LOCAL && location.port === localPort ? "omit" : "same-origin";
+    this.isDirect = IS_LOCAL && location.port === localPort;
+    this.credentials = this.isDirect ? "omit" : "same-origin";
     this.address = new URL(state, location.href);
     this.proofKey = proofKey;
     this.isLost = false;
@@ -177,7 +179,7 @@ class Connection extends EventTarget {
 
   // Whether the app proved itself recently. For requests that can't wait for a check.
   get isFresh() {
-    return !this.isLost && Date.now() - this.provedAt < 2 * CHECK_EVERY_MS;
+    return !this.isLost && Date.now() - this.provedAt < (this.isDirect ? PORT_IS_KEPT_MS : 2 * CHECK_EVERY_MS);
   }
 
   // On this machine, it removes the token from the address, so that a reload doesn't send it either.
@@ -334,7 +336,7 @@ if (sent) forgetDrafts(sent.dataset.sent);
 const connection = live && new Connection(live.dataset);
 if (connection) holdLinks(connection);
 // Later, another program may have the script's port.
-if (connection?.credentials === "omit") for (const image of document.images) image.loading = "eager";
+if (connection?.isDirect) for (const image of document.images) image.loading = "eager";
 const form = document.querySelector("form.answer:not(.review-decision)");
 if (form && connection) {
   warnWhenLost(connection, "The app can’t be reached. Has the script ended? What you typed is still here.");

@@ -46,6 +46,8 @@ class ReviewQueue {
   }
 
   schedule() {
+    // In case the reviewer leaves right away. See `sendOnTheWayOut`.
+    if (connection.isDirect && !connection.isLost) connection.check().catch(() => {});
     this.store();
     this.report();
     clearTimeout(this.timer);
