@@ -693,7 +693,7 @@ class TestWhatPeopleSend:
         made = draft(show.Diff("-- a comment\nWHERE is_test", f"-- a comment{separator}WHERE is_test"))
 
         assert (made.details["removed"], made.details["added"]) == (2, 1)
-        assert f"{ord(separator):04X}".encode() in made.preview
+        assert f"{ord(separator):04X}" in str(preview_json(made))
 
     def test_the_header_of_an_image_takes_little_memory(self) -> None:
         def box(kind: bytes, content: bytes) -> bytes:

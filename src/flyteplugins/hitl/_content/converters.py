@@ -564,10 +564,11 @@ def _pixels(source: Source) -> tuple[int, int]:
     """Width and height, read from the header without decoding the image."""
     import imagesize
 
+    # The library would need gigabytes for a crafted AVIF file, to find its rotation or to read a long header.
+    is_avif = source.media_type == "image/avif"
     try:
-        with source.open() as file:
-            # To find the rotation of a crafted AVIF file, the library needs gigabytes.
-            width, height = imagesize.get(file, exif_rotation=source.media_type != "image/avif")
+        with io.BytesIO(source.head(1024 * 1024)) if is_avif else source.open() as file:
+            width, height = imagesize.get(file, exif_rotation=not is_avif)
     except Exception:  # Damaged files make the library raise anything.
         width, height = -1, -1
     if width < 1 or height < 1:
