@@ -186,7 +186,8 @@ class Connection extends EventTarget {
   lose() {
     if (!this.isLost) {
       this.query = location.search;
-      if (IS_LOCAL) history.replaceState(history.state, "", location.pathname);
+      // Not right away, because a check also fails when the reader leaves the page, and Back needs the token then.
+      setTimeout(() => { if (IS_LOCAL && this.isLost) history.replaceState(history.state, "", location.pathname); }, 100);
     }
     this.isLost = true;
     this.dispatchEvent(new Event("lost"));
