@@ -638,9 +638,10 @@ class TestDiffs:
     @given(LINES, LINES)
     def test_every_changed_line_is_shown(self, before: str, after: str) -> None:
         rows = [row for row in preview_json(draft(show.Diff(before, after))) if row["kind"] != "gap"]
+        line_end = "\r\n" if "\r\n" in before else "\n"
 
         old, new = (
-            [line.removesuffix("\n") for line in io.StringIO(text.replace("\r\n", "\n"))] for text in (before, after)
+            [line.removesuffix("\n") for line in io.StringIO(text.replace(line_end, "\n"))] for text in (before, after)
         )
         for side, lines in (("before", old), ("after", new)):
             numbers = [row[side][0] for row in rows if row.get(side)]
@@ -711,6 +712,25 @@ class TestWhatPeopleSend:
         (tmp_path / "pay.csv").write_text("<!--,payee\n--><svg xmlns='http://www.w3.org/2000/svg'/>,Mallory\n")
 
         assert draft(tmp_path / "pay.csv").kind == "table"
+
+    @pytest.mark.parametrize(
+        ("name", "content"),
+        [("a.md", "[a]: <> (hidden)"), ("pay", "<!-- hidden --><svg xmlns='http://www.w3.org/2000/svg'/>")],
+    )
+    def test_an_upload_cannot_hide_its_text(self, tmp_path: Path, name: str, content: str) -> None:
+        path = tmp_path / "uploads" / ("a" * 26) / ("b" * 26)
+        path.parent.mkdir(parents=True)
+        path.write_text(content)
+
+        assert draft(File(path=str(path), name=name)).kind == "text"
+
+    def test_text_shows_a_carriage_return_that_looks_like_a_line_break(self) -> None:
+        assert draft(show.Text("-- a\rWHERE b\r\n")).preview == b"-- a<U+000D>WHERE b\r\n"
+
+    def test_json_with_too_many_values_is_not_parsed(self, tmp_path: Path) -> None:
+        (tmp_path / "a.json").write_text("[" + "[[[]]]," * 500_000 + "0]")
+
+        assert "values" in draft_error(show.Json(tmp_path / "a.json"))
 
     def test_a_diff_says_that_a_long_line_is_cut(self) -> None:
         assert draft(show.Diff("a" * 3_000, "a" * 3_000 + "b")).details["is_cut"]

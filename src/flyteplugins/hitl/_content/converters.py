@@ -13,6 +13,7 @@ import re
 import struct
 import threading
 import zlib
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from difflib import SequenceMatcher
@@ -24,6 +25,7 @@ from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
 from .._forms.stable import has_iterator, stable_text, with_sorted_sets
+from .._forms.validation import check_json_cost
 from .._storage.objects import is_disk_full
 from .._storage.records import SORTED_DIGEST
 from .._text import clean_line, first_line, short_repr, truncate, type_of
@@ -94,6 +96,14 @@ _TEXT_KINDS = {Text: ("text", ".txt", 100_000), Markdown: ("markdown", ".md", 50
 """The kind and suffix of each, and how many bytes a page shows. Markdown is rendered each time the page opens."""
 
 
+_MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028\u2029\u202d\u202e]")
+"""Characters that reverse text, or look like a line break but don't end a comment in a shell or a database."""
+
+
+def _code_point(found: re.Match[str]) -> str:
+    return f"<U+{ord(found[0]):04X}>"
+
+
 def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
     kind, suffix, limit = _TEXT_KINDS[type(shown)]
     if isinstance(shown.text, str):
@@ -104,16 +114,15 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
         raise CannotShow(f"it is {type_of(shown.text)}, not text. Pass text, or the path of a file.")
     preview = source.head(limit + 1) or b"(empty)"
     details: dict[str, JsonValue] = {"is_cut": len(preview) > limit}
-    if kind == "markdown" and not isinstance(shown.text, str):
-        details["is_file"] = True  # The page then offers the file, because Markdown can hide parts of it.
     if len(preview) > limit:
         preview = _whole_lines(preview[:limit])
         details["shown_bytes"] = len(preview)
+    # Invalid UTF-8 is only replaced in the preview.
+    content = preview.decode("utf-8-sig", errors="replace")
     return Draft(
         kind=kind,
         files=(workspace.name_file(replace(source, media_type=TEXT), shown.name, suffix),),
-        # Invalid UTF-8 is only replaced in the preview.
-        preview=preview.removeprefix(b"\xef\xbb\xbf").decode(errors="replace").encode(),
+        preview=_MISLEADING.sub(_code_point, content).encode(),
         details=details,
     )
 
@@ -131,6 +140,7 @@ def _whole_lines(head: bytes) -> bytes:
 # JSON
 
 MAX_JSON_BYTES = 8 * 1024 * 1024
+MAX_JSON_VALUES = 1_500_000
 MAX_NODES = 2_000
 MAX_DEPTH = 24
 _MAX_STRING = 2_000
@@ -153,8 +163,8 @@ def tree(shown: Json, workspace: Workspace) -> Draft:
 
 def _json_source(value: Any, workspace: Workspace) -> tuple[JsonValue, Source]:
     if not is_file(value):
-        content = _as_json(value)
-        return content, _json_text(content)
+        plain = _as_json(value)
+        return plain, _json_text(plain)
     source = source_of(value, workspace)
     if source.size > MAX_JSON_BYTES:
         raise CannotShow(
@@ -162,7 +172,10 @@ def _json_source(value: Any, workspace: Workspace) -> tuple[JsonValue, Source]:
             "`hitl.show.File`."
         )
     try:
-        return json.loads(source.head(MAX_JSON_BYTES), parse_constant=str), source
+        encoded = source.head(MAX_JSON_BYTES)
+        content = encoded.decode(json.detect_encoding(encoded))
+        check_json_cost(content, MAX_JSON_VALUES)
+        return json.loads(content, parse_constant=str), source
     except (ValueError, RecursionError) as error:
         raise CannotShow(f"its file is not valid JSON: {error}. Show it with `hitl.show.Text`.") from None
 
@@ -209,7 +222,9 @@ class _TreePreview:
             self.is_cut |= len(value) > _MAX_STRING
             self._bytes_left -= min(len(value), _MAX_STRING)
             return {"type": "string", "text": value[:_MAX_STRING], "left_out": max(0, len(value) - _MAX_STRING)}
-        return {"type": "null" if value is None else type(value).__name__, "text": json.dumps(value)}
+        written = json.dumps(value)
+        self._bytes_left -= len(written)
+        return {"type": "null" if value is None else type(value).__name__, "text": written}
 
     def _branch(self, kind: str, items: list[tuple[str | None, JsonValue]], depth: int) -> dict[str, Any]:
         shown: list[Any] = []
@@ -233,9 +248,8 @@ MAX_DIFF_ROWS = 1_000
 _CONTEXT_LINES = 3
 _MAX_MARKED = 500
 """Changed words are only marked in lines up to this length."""
+_MAX_WORD_PAIRS = 10_000  # Pairs of equal words in two lines. With more, comparing them can take a second.
 _MAX_LINE = 2_000
-_HIDDEN = re.compile(r"[\0-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
-"""Characters that look like a line break or like nothing, or that change the direction of the text."""
 _WORDS = re.compile(r"\w+|\s+|[^\w\s]")
 
 Segment = list[Any]
@@ -254,7 +268,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
         name = Path(workspace.name_file(source, shown.name, ".txt" if is_text else ".json").file_name)
         files.append(replace(source, media_type=TEXT, file_name=f"{name.stem}.{side}{name.suffix}"))
     before, after = (file.head(MAX_DIFF_BYTES + 1) for file in files)
-    old, new = (_visible_lines(side) for side in (before, after))
+    old, new = (_visible_lines(side, allows_crlf=b"\r\n" in before) for side in (before, after))
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
     shown_rows = _rows_that_fit(rows[:MAX_DIFF_ROWS])
@@ -272,18 +286,17 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
     )
 
 
-def _visible_lines(content: bytes) -> list[str]:
+def _visible_lines(content: bytes, *, allows_crlf: bool) -> list[str]:
     """Splits text as shells and databases do. Otherwise, a line could seem to follow a comment that it's part of."""
-    lines = content.decode(errors="backslashreplace").replace("\r\n", "\n")
-    lines = _HIDDEN.sub(lambda found: f"<U+{ord(found[0]):04X}>", lines)
-    return lines.removesuffix("\n").split("\n") if lines else []
+    decoded = (content.replace(b"\r\n", b"\n") if allows_crlf else content).decode(errors="backslashreplace")
+    return [_MISLEADING.sub(_code_point, line) for line in decoded.removesuffix("\n").split("\n")] if content else []
 
 
 def _lines_source(value: Any, workspace: Workspace) -> Source:
     if isinstance(value, str):
         return _text_source(value)
     source = source_of(value, workspace)
-    if source.size and source.media_type not in (TEXT, SVG):
+    if source.size and source.media_type not in (TEXT, SVG) and not _is_upload(value):
         raise CannotShow(f"{value} is {source.media_type}, not text. Pass text files.")
     return source
 
@@ -320,8 +333,9 @@ def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]] | N
     if max(len(old), len(new)) > _MAX_MARKED:
         return None
     words, new_words = _WORDS.findall(old), _WORDS.findall(new)
+    counts = Counter(new_words)
     matcher = SequenceMatcher(None, words, new_words, autojunk=False)
-    if matcher.quick_ratio() < 0.4 or matcher.ratio() < 0.4:
+    if sum(counts[word] for word in words) > _MAX_WORD_PAIRS or matcher.ratio() < 0.4:
         return None
     steps = matcher.get_opcodes()
     left = [["".join(words[start:end]), kind != "equal"] for kind, start, end, _, _ in steps if start < end]
@@ -462,7 +476,7 @@ def _csv_rows(source: Source, limit: int) -> Rows:
             for count, row in enumerate(reader, 1):
                 if count <= limit:
                     rows.append([truncate(cell, MAX_CELL_CHARACTERS) or None for cell in row[:MAX_COLUMNS]])
-                    names += [""] * (len(row) - len(names))  # Other programs read cells without a header, too.
+                    names += [""] * (len(row) - len(names))  # Show extra cells, because other programs read them.
     except (OSError, UnicodeDecodeError, csv.Error) as error:
         raise CannotShow(f"it is not a CSV file in UTF-8: {error}. Show it with `hitl.show.File`.") from None
     first = [(*row, *[None] * (min(len(names), MAX_COLUMNS) - len(row))) for row in rows]
@@ -685,6 +699,7 @@ def to_draft(shown: Any, workspace: Workspace, *, is_guess: bool = False) -> Dra
     Args:
         is_guess: Whether `to_show_object` chose the class.
     """
+    # Outside of the `try`, because this is the author's mistake, not the file's.
     if isinstance(shown, Table) and (type(shown.rows) is not int or not 1 <= shown.rows <= MAX_ROWS):
         raise CannotShow(f"`rows={short_repr(shown.rows)}` is not a number of rows. Pass one from 1 to {MAX_ROWS:,}.")
     try:
@@ -727,8 +742,9 @@ def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
     source = source_of(value, workspace)
     if source.suffix in (".csv", ".tsv") and source.size:
         return Table
-    if source.media_type == SVG and source.suffix not in (".svg", ""):
-        return Text  # Any text can have an image in it, and hide the rest.
+    is_markdown = source.media_type == TEXT and source.suffix in (".md", ".markdown")
+    if (source.media_type == SVG or is_markdown) and _is_upload(value):
+        return Text  # Both formats can hide parts of a file from the person who checks it.
     for prefix, kind in (("image/", Image), ("audio/", Audio), ("video/", Video), (PDF, Pdf)):
         if source.media_type.startswith(prefix):
             return kind
@@ -736,4 +752,8 @@ def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
         return File
     if source.suffix == ".json" and source.size <= MAX_JSON_BYTES:
         return Json
-    return Markdown if source.suffix in (".md", ".markdown") else Text
+    return Markdown if is_markdown else Text
+
+
+def _is_upload(value: Any) -> bool:
+    return is_a(value, "flyte", "File") and bool(re.search(r"/uploads/\w{26}/\w{26}$", value.path))

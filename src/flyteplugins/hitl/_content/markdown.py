@@ -74,6 +74,7 @@ def _parser() -> MarkdownIt:
 
     # Keep single line breaks: prompts are often plain text.
     parser = MarkdownIt("commonmark", {"html": False, "breaks": True}).enable(["table", "strikethrough"])
+    parser.normalizeLink = lambda url: url  # type: ignore[method-assign]  # It's slow, and browsers do it anyway.
     parser.disable("image").core.ruler.push("align", _align_cells)
     parser.inline.ruler.before("link", "attached_image", _attached_image)
     # The first rules run at every step.

@@ -115,7 +115,7 @@ class Uploads:
         fields = await in_thread(_file_fields, form, value)
         errors = list(islice((each for field in fields for each in _errors(field, found)), MAX_PROBLEMS))
         if sum(len(field.uploads) for field in fields) < len(files):  # Their limits would go unchecked.
-            errors.append(FieldError(field=ROOT, reason="Some files are nested too deeply."))
+            errors.append(FieldError(field=ROOT, reason="Some files are listed twice or nested too deeply."))
         if errors:
             raise InvalidAnswer(*errors)
         return await in_thread(form.transform, value, {"file": lambda leaf: _description(found[_id_of(leaf)])})

@@ -74,16 +74,21 @@ def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
     Raises:
         ValueError: The text isn't valid JSON, is nested too deeply, or has more than `max_parts` values.
     """
+    check_json_cost(text, max_parts)
+    try:
+        return json.loads(text, parse_constant=_reject_constant, object_pairs_hook=_unique_keys)
+    except RecursionError:
+        raise ValueError("it is nested too deeply") from None
+
+
+def check_json_cost(text: str, max_parts: int) -> None:
+    """Raises `ValueError` if JSON has too many values, or is too deep to parse safely."""
     # Counting before parsing, because parsing blocks all threads.
     if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
         raise ValueError(f"it has more than {max_parts:,} values")
     # Before Python 3.12, the parser crashes the process if a script has raised this limit far enough.
     if sys.getrecursionlimit() > _SAFE_DEPTH and _depth(text) > _SAFE_DEPTH:
         raise ValueError("it is nested too deeply")
-    try:
-        return json.loads(text, parse_constant=_reject_constant, object_pairs_hook=_unique_keys)
-    except RecursionError:
-        raise ValueError("it is nested too deeply") from None
 
 
 def _count_separators(text: str) -> int:

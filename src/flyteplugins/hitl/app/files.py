@@ -6,6 +6,7 @@ import asyncio
 import json
 import logging
 import re
+import time
 from collections.abc import AsyncIterable, AsyncIterator, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -79,6 +80,7 @@ class AttachmentView:
 
 
 _PREVIEW_BYTES = 1024 * 1024  # Four times the size of the previews that this version stores.
+_PAGE_SECONDS = 1.5  # Of CPU time, because even short Markdown can be slow to render.
 _PAGE_BYTES = 2 * 1024 * 1024  # Rendering more would delay other requests by half a second.
 _READS_AT_ONCE = 8
 
@@ -110,7 +112,7 @@ async def load_attachments(connection: HTTPConnection, request: Request, token: 
     address = f"{base_of(connection)}attachment/{request.request_id}"
     key = derive_key(token, FILES)
     views: list[AttachmentView] = []
-    bytes_left = _PAGE_BYTES
+    bytes_left, seconds_left = _PAGE_BYTES, _PAGE_SECONDS
     for first in range(0, len(attachments), _READS_AT_ONCE):
         some = attachments[first : first + _READS_AT_ONCE]
         # Once the page is full, the rest isn't shown, so there's no need to read it.
@@ -120,8 +122,11 @@ async def load_attachments(connection: HTTPConnection, request: Request, token: 
         for number, (attachment, preview) in enumerate(zip(some, previews, strict=True), first):
             bytes_left -= len(preview or b"")
             problem = _attachment_problem(attachment, preview, bytes_left)
-            parse = _PARSERS.get(attachment.kind)
-            content = await in_thread(parse, preview) if parse and preview is not None and problem is None else None
+            content = None
+            if attachment.kind in _PARSERS and preview is not None and problem is None:
+                content, seconds = await in_thread(_parse, attachment.kind, preview)
+                seconds_left -= seconds
+                bytes_left = bytes_left if seconds_left > 0 else -1
             files = tuple(
                 FileView(
                     name=file.file_name,
@@ -143,6 +148,12 @@ async def load_attachments(connection: HTTPConnection, request: Request, token: 
                 )
             )
     return tuple(views)
+
+
+def _parse(kind: str, preview: bytes) -> tuple[Any, float]:
+    """Returns the content of a preview, and the CPU time that it took in seconds."""
+    started = time.thread_time()
+    return _PARSERS[kind](preview), time.thread_time() - started
 
 
 async def _preview(blobs: Blobs, attachment: Attachment) -> bytes | None:
