@@ -366,6 +366,17 @@ def test_an_edit_that_makes_the_rule_fail_can_be_corrected(caplog: pytest.LogCap
     assert "KeyError" in caplog.text
 
 
+def test_an_edit_that_makes_show_fail_can_be_corrected_after_a_restart(attempt: Attempt) -> None:
+    bank = Bank(show=lambda account, **_: {"A": "A good customer."}[account])
+    with answers({"refund": in_turn(edited(account="typo"), edited(account="A"))}):
+        bank.is_down = True
+        with attempt(), pytest.raises(ConnectionError):
+            bank.refund("A", 1)
+        bank.is_down = False
+        with attempt():
+            assert bank.refund("A", 1) == "Refund 2"
+
+
 def test_an_edit_cannot_change_the_key_of_a_call() -> None:
     bank = Bank(key=lambda account, **_: {"A": 1, "B": 2}[account])
     replies = in_turn(rejected(edited(account="B")), rejected(edited(account="unknown")), edited(amount=7))
