@@ -557,6 +557,41 @@ def test_a_late_reply_does_not_interrupt_typing(app: LocalApp, page: Page, butto
     expect(page.get_by_label("Customer")).to_have_value("Firm and sons and daughters")
 
 
+def test_an_item_that_loads_late_does_not_interrupt_typing(app: LocalApp, page: Page) -> None:
+    app.open(page, app.review(INVOICES, Invoice, initial=INVOICES))
+    ready(page)
+    held = hold(page, "**/items?*")
+    page.get_by_role("button", name="Save and continue").click()
+    heading(page, 2, 4)
+    page.get_by_role("button", name="Previous").click()
+    wait_until_held(page, held, 1)
+    page.get_by_label("Customer").fill("Firm and")
+    with page.expect_request_finished(lambda request: "/items?" in request.url):
+        for route in held:
+            route.continue_()
+    page.keyboard.type(" daughters", delay=50)
+
+    expect(page.get_by_label("Customer")).to_have_value("Firm and daughters")
+
+
+def test_a_second_undo_during_a_stall_is_ignored(app: LocalApp, page: Page) -> None:
+    request = app.review(INVOICES, Invoice, initial=INVOICES)
+    app.open(page, request)
+    ready(page)
+    for following in (2, 3):
+        page.get_by_role("button", name="Save and continue").click()
+        heading(page, following, 4)
+    held = hold(page, "**/review/progress")
+    for _ in range(2):
+        page.get_by_role("button", name="Undo").click()
+    wait_until_held(page, held, 1)
+    held[0].continue_()
+    heading(page, 2, 4)
+    all_kept(page)
+
+    assert list(app.decisions(request)) == [0]
+
+
 def test_typing_does_not_confirm_the_dialog(app: LocalApp, page: Page) -> None:
     request = app.review(texts(1))
     save_decisions(app, request, {0: True})

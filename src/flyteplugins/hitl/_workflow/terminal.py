@@ -308,7 +308,7 @@ class Terminal:
         self._keyboard: Keyboard | None = None
         self._is_listening = False
         self._paused_until = 0.0
-        self._may_repeat_at = math.inf
+        self._type_ahead_until = math.inf  # Until then, what follows a typed answer is input for the script.
 
     def after_fork(self) -> None:
         """Replaces the lock, which another thread of the parent may have held."""
@@ -361,7 +361,7 @@ class Terminal:
         """Stops reading answers to a question that has an outcome."""
         with self._lock:
             # If the store was slow, the person may have typed the answer again.
-            is_typed = response.channel is Channel.TERMINAL and time.monotonic() < self._may_repeat_at
+            is_typed = response.channel is Channel.TERMINAL and time.monotonic() < self._type_ahead_until
             self._forget(response.request_id, is_typed=is_typed)
 
     def _forget(self, request_id: str, *, is_typed: bool = False) -> None:
@@ -434,7 +434,7 @@ class Terminal:
         """Retries during an outage. If the person tried again instead, they could answer the next question."""
         credentials, has_failed = Credentials(response_path=question.request.response_path), False
         is_remote = question.service.store.backend.folder is None
-        self._may_repeat_at = time.monotonic() + _RETRY_SECONDS if is_remote else math.inf
+        self._type_ahead_until = time.monotonic() + _RETRY_SECONDS if is_remote else math.inf
         while self._prompted is question:
             try:
                 return await question.service.answer(question.request, credentials, submission)
@@ -443,7 +443,7 @@ class Terminal:
                     raise
                 if not has_failed:
                     await print_message("The store is unavailable. Still sending your answer, so don't type it again.")
-                has_failed, self._may_repeat_at = True, 0.0
+                has_failed, self._type_ahead_until = True, 0.0
             await asyncio.sleep(_RETRY_SECONDS)
         if question.request.request_id in self._printed:  # The script has stopped waiting, but may wait again.
             await print_message(f"Your answer to “{clean_line(question.request.question.name)}” may not have arrived.")

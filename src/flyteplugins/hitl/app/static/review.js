@@ -98,7 +98,11 @@ class Review {
     });
     document.addEventListener("keydown", (event) => pressKey(this, event));
     for (const kind of ["pointerdown", "input"]) {
-      document.addEventListener(kind, (event) => { if (event.target.closest("input, textarea, select")) this.actions += 1; }, true);
+      document.addEventListener(kind, (event) => {
+        if (!event.target.closest("input, textarea, select")) return;
+        this.actions += 1;
+        this.wanted = this.number; // An item that is still loading must not replace the form.
+      }, true);
     }
   }
 
@@ -183,7 +187,7 @@ class Review {
         await this.items.ensure(number);
       } catch {
         if (this.wanted === number) this.wanted = this.number;
-        showNotice("The item couldn’t be loaded. Try again in a moment.");
+        showNotice(`${prefix}Item ${number + 1} can’t be shown right now.`);
         return;
       }
       if (this.wanted !== number) return;
@@ -293,7 +297,7 @@ class Review {
     }
     if (isIdle) return this.goOn(number, "Saved. ");
     this.draw();
-    return announce(`Item ${number + 1} is saved.`);
+    return this.queue.isEmpty ? announce(`Item ${number + 1} is saved.`) : undefined;
   }
 
   choose(key) {
@@ -370,10 +374,13 @@ class Review {
   }
 
   async undo() {
-    const last = this.undoStack.pop();
+    // If the page is slow to show it, people try again. That must not undo the decision before.
+    const last = !this.isUndoing && this.undoStack.pop();
     if (!last) return;
+    this.isUndoing = Boolean(this.forms);
     const what = last.before.length === 1 ? "Undone. " : `Undone for ${last.before.length} items. `;
     await this.change(last.before, last.number, what);
+    this.isUndoing = false;
   }
 
   async applyToRest() {
