@@ -170,6 +170,13 @@ def test_serve_protects_its_port_from_other_users(tmp_path: Path) -> None:
     assert scripts[0] != scripts[1]
 
 
+def test_serve_on_all_addresses_keeps_others_off_localhost(tmp_path: Path) -> None:
+    with running_command("serve", "--store", str(tmp_path), "--host", "0.0.0.0", "--port", "0") as app:
+        port = int(app.line(1).rpartition(":")[2])
+        with pytest.raises(OSError, match=r"in use|assign|not supported"):
+            socket.create_server(("::1", port), family=socket.AF_INET6)
+
+
 def test_serve_reports_an_invalid_address(tmp_path: Path) -> None:
     done = hitl("serve", "--host", "203.0.113.1", store=str(tmp_path))
 

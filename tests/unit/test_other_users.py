@@ -9,6 +9,7 @@ import socket
 import sys
 import time
 import webbrowser
+from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urljoin, urlsplit
@@ -84,6 +85,17 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
         assert app.port != port
 
 
+def test_a_script_keeps_its_port_while_a_page_loads_its_scripts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("flyteplugins.hitl.app.server._KEEP_PORT_SECONDS", 600)
+    with local_app(str(tmp_path)) as app, ThreadPoolExecutor(1) as thread:
+        httpx.get(app.link(app.ask()).url, headers={"Sec-Fetch-Dest": "document"})
+        with pytest.raises(futures.TimeoutError):
+            thread.submit(app.stop).result(2)
+        monkeypatch.undo()
+
+
 def test_a_script_keeps_its_port_after_its_last_proof(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("flyteplugins.hitl.app.server._KEEP_PORT_SECONDS", 600)
     with local_app(str(tmp_path)) as app, ThreadPoolExecutor(1) as thread:
@@ -98,13 +110,19 @@ def test_a_script_keeps_its_port_after_its_last_proof(tmp_path: Path, monkeypatc
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="creates a socket for another user")
-def test_serve_does_not_leave_its_port_to_another_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with embedded.listen(None) as stranger:
+@pytest.mark.parametrize("is_listening", [True, False])
+def test_serve_does_not_leave_its_port_to_another_user(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_listening: bool
+) -> None:
+    with socket.socket() as stranger:
+        stranger.bind((embedded.LOOPBACK, 0))
+        if is_listening:
+            stranger.listen()
         give_to_stranger(stranger, monkeypatch)
         done = hitl("serve", "--port", str(stranger.getsockname()[1]), store=str(tmp_path))
 
     assert done.code == 1
-    assert "Another user has port" in done.errors
+    assert "may belong to another user" in done.errors
 
 
 def test_nobody_else_can_listen_on_the_port_of_a_script_for_localhost(tmp_path: Path) -> None:

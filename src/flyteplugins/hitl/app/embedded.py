@@ -90,16 +90,19 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
             listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
             port = listener.getsockname()[1]
             # Another user may have had the port since the last run, and browsers would reuse those connections.
-            is_safe = port != preferred or not has_foreign_sockets(port)
-            try:
-                # Browsers and SSH try this address first for `localhost`.
-                reserved.enter_context(socket.socket(socket.AF_INET6)).bind(("::1", port))
-            except OSError as error:
-                is_safe &= error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
-            if is_safe:
+            if (port != preferred or not _has_foreign_sockets(port)) and reserve_ipv6(port, reserved):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
+
+
+def reserve_ipv6(port: int, reserved: ExitStack) -> bool:
+    """Keeps others off a port of `[::1]`, which browsers and SSH try first for `localhost`. `False` if it's taken."""
+    try:
+        reserved.enter_context(socket.socket(socket.AF_INET6)).bind(("::1", port))
+    except OSError as error:
+        return error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
+    return True
 
 
 async def open_link(url: str) -> bool:
@@ -173,7 +176,13 @@ def _is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool
     return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
 
 
-def has_foreign_sockets(port: int) -> bool:
+def is_own_port(port: int) -> bool:
+    """Whether only this user listens on a port that is taken. Linux doesn't list sockets that are only bound."""
+    is_listening = any(local.endswith(f":{port:04X}") and state == _LISTENING for local, _, state, _ in _sockets())
+    return sys.platform != "linux" or (is_listening and not _has_foreign_sockets(port))
+
+
+def _has_foreign_sockets(port: int) -> bool:
     """Whether another user listens on a port, or has a connection on it. Only Linux shows that."""
     return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
 

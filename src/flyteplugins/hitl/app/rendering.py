@@ -6,6 +6,7 @@ import hashlib
 import json
 import re
 import secrets
+import time
 from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
@@ -60,7 +61,7 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
         base: The relative path to the app's root, if the HTML goes into a page at another address.
     """
     _characters.set(0)
-    return _environment.get_template(template).render(
+    html = _environment.get_template(template).render(
         base=base_of(connection) if base is None else base,
         static_version=_static_version(connection),
         proof_key_of_app=lambda token: proof_key_of_app(token, connection),
@@ -68,6 +69,9 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
         current_time=lambda: state_of(connection).service.clock.now().isoformat(),
         **variables,
     )
+    if "app" in connection.scope and connection.headers.get("sec-fetch-dest") == "document":
+        state_of(connection).proofs.last_at = time.monotonic()  # The browser will now load the page's scripts.
+    return html
 
 
 def base_of(connection: HTTPConnection) -> str:

@@ -146,7 +146,7 @@ class Limits:
 
 @dataclass
 class Proofs:
-    """A page sends its token right after a proof, so a script must keep its port for a moment after the last one."""
+    """A script keeps its port for a moment after its last proof or page, because a browser's next request follows."""
 
     last_at: float = float("-inf")
     have_ended: bool = False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import socket
 from contextlib import ExitStack
 
 import rich_click as click
@@ -39,13 +40,13 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         url, source = find_store(store, settings)
         service = None if no_default_store and source == "default" else Service(open_store(url, settings))
         is_local = host in (embedded.LOOPBACK, "localhost")
-        listener, reserved = embedded.take_port(port) if is_local else (embedded.bind(host, port), ExitStack())
+        listener, reserved = embedded.take_port(port) if is_local else _listen_on(host, port)
         actual_port = listener.getsockname()[1]
         if port not in (0, actual_port):
-            if embedded.has_foreign_sockets(port):
+            if not embedded.is_own_port(port):
                 listener.close()
                 reserved.close()
-                raise HitlError(f"Another user has port {port}, and would get all links to it. Use another --port.")
+                raise HitlError(f"Port {port} may belong to another user, who could read your links. Use another one.")
             server.logger.warning("Port %d is in use, so the app listens on port %d.", port, actual_port)
 
         def print_address() -> None:
@@ -59,3 +60,14 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         output.fail(error)
     except OSError as error:
         output.fail(HitlError(f"Cannot listen on {host}:{port}: {error}. Use another --host or --port."))
+
+
+def _listen_on(host: str, port: int) -> tuple[socket.socket, ExitStack]:
+    from ..app import embedded
+
+    with ExitStack() as on_error:
+        listener, reserved = on_error.enter_context(embedded.bind(host, port)), on_error.enter_context(ExitStack())
+        if host == "0.0.0.0" and not embedded.reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
+            raise OSError("another program has this port on [::1], where browsers look for `localhost` first")
+        on_error.pop_all()
+        return listener, reserved
