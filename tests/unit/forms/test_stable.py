@@ -69,3 +69,8 @@ def test_options_that_differ_only_by_address_are_numbered() -> None:
 def test_a_multi_index_can_have_one_level() -> None:
     frame = pd.DataFrame({"a": [{8, 1}]}, index=pd.MultiIndex.from_tuples([(1,)]))
     assert preview_json(draft(frame))["rows"] == [["1", "{1, 8}"]]
+
+
+def test_texts_that_differ_only_by_an_address_are_sorted() -> None:
+    texts = [f"a at 0x{number}>" for number in range(10)]
+    assert list(with_sorted_sets(set(texts))) == texts

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from pydantic import JsonValue
 from pydantic_core import to_json
 
-from .._core.concurrency import Slots, gather_limited, in_thread, with_timeout
+from .._core.concurrency import Slots, gather_limited, in_thread
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
 from .._forms.field_type import FormEntries, PageBudget
@@ -192,6 +192,11 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
     """
     path, now = _submitting_path(request.request_id), await service.now(is_required=True)
     await service.store.overwrite(path, Submitting(nonce=new_nonce(), request_id=request.request_id, started_at=now))
+
+    async def delete() -> None:
+        with suppress(StoreError):  # It expires anyway.
+            await service.store.delete(path)
+
     may_arrive = False
     try:
         yield
@@ -200,8 +205,7 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
         raise
     finally:
         if not may_arrive:
-            with suppress(StoreError, asyncio.TimeoutError):  # A person is waiting, and the marker expires anyway.
-                await with_timeout(_CLEANUP_SECONDS, service.store.delete(path))
+            await asyncio.wait([asyncio.create_task(delete())], timeout=_CLEANUP_SECONDS)  # A person is waiting.
 
 
 async def changed_suggestions(service: Service, request: Request, response: Response) -> tuple[Change, ...]:

@@ -433,8 +433,7 @@ class Terminal:
     async def _send(self, question: _Question, submission: Submission) -> Response | Check | None:
         """Retries during an outage. If the person tried again instead, they could answer the next question."""
         credentials, has_failed = Credentials(response_path=question.request.response_path), False
-        is_remote = question.service.store.backend.folder is None
-        self._type_ahead_until = time.monotonic() + _RETRY_SECONDS if is_remote else math.inf
+        self._type_ahead_until = time.monotonic() + _PAUSE_SECONDS
         while self._prompted is question:
             try:
                 return await question.service.answer(question.request, credentials, submission)
