@@ -116,6 +116,8 @@ def test_a_new_question_does_not_interrupt_a_search(app: LocalApp, page: Page) -
 
     expect(page.get_by_role("heading")).to_have_text("1 question matches")
     expect(page.get_by_role("searchbox")).to_have_value("deploy")
+    page.keyboard.press("Enter")
+    page.wait_for_url("**q=deploy*")
     check_accessible(page)
 
 

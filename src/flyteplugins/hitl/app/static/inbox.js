@@ -90,7 +90,11 @@
       else if (isNew || Date.now() - refreshedAt > REFRESH_EVERY_MS) await refresh();
     });
     // The search sends the key of the inbox.
-    document.addEventListener("submit", (event) => { if (connection.isLost) event.preventDefault(); });
+    document.addEventListener("submit", async (event) => {
+      if (!IS_LOCAL && !connection.isLost) return;
+      event.preventDefault();
+      if (await connection.check().catch(() => null)) document.getElementById(event.target.id).submit();
+    });
     connection.watch(() => LOOK_EVERY_MS, () => LOOK_HIDDEN_EVERY_MS);
     setInterval(showHowLong, 10000);
   }

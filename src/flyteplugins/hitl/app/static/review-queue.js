@@ -22,6 +22,7 @@ class ReviewQueue {
     this.isFinal = false;
     this.timer = null;
     this.call = null;
+    this.check = null;
     this.prefix = `hitl-review:${queue}:`;
     this.name = this.prefix + ReviewQueue.key();
     this.takeOver();
@@ -47,7 +48,7 @@ class ReviewQueue {
 
   schedule() {
     // In case the reviewer leaves right away. See `sendOnTheWayOut`.
-    if (connection.isDirect && !connection.isLost) connection.check().catch(() => {});
+    if (connection.isDirect && !connection.isLost) this.check ??= connection.check().catch(() => {}).finally(() => { this.check = null; });
     this.store();
     this.report();
     clearTimeout(this.timer);
