@@ -90,6 +90,15 @@ class TestImage:
 
         assert told.stdout.splitlines()[-1] == str(wheel)
 
+    @pytest.mark.skipif(os.getuid() != 0, reason="creates a file for another user")
+    def test_it_ignores_a_wheel_of_another_user(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        wheel = tmp_path / "flyteplugins_hitl-3.0.0-py3-none-any.whl"
+        wheel.write_bytes(b"")
+        monkeypatch.setattr(sys.modules[hitl.image.__module__], "_install_source", lambda: wheel)
+        assert commands_of(hitl.image())
+        os.chown(wheel, 65534, -1)
+        assert not commands_of(hitl.image())
+
     def test_only_a_build_warns_that_the_image_does_not_contain_a_checkout(self, tmp_path: Path) -> None:
         noted = tmp_path / "site" / "flyteplugins_hitl-3.0.0.dist-info"
         noted.mkdir(parents=True)

@@ -63,7 +63,7 @@ def image(wheel: str | os.PathLike[str] | None = None, *, python_version: tuple[
 
     Args:
         wheel: The wheel to install, such as `dist/flyteplugins_hitl-3.0.0-py3-none-any.whl`. By default, the one that
-            this package was installed from if it still exists, otherwise the published version.
+            this package was installed from if it still exists and is yours, otherwise the published version.
         python_version: The Python version for your tasks, such as `(3, 13)`. Default: 3.12. The app has its own image
             and always uses 3.12.
 
@@ -82,9 +82,15 @@ def image(wheel: str | os.PathLike[str] | None = None, *, python_version: tuple[
         )
     base = flyte.Image.from_debian_base(python_version=python_version or _PYTHON, name=IMAGE_NAME)
     file = _install_source() if wheel is None else _validate_wheel(wheel)
-    if file is None or (wheel is None and not (file.suffix == ".whl" and file.is_file())):
+    if file is None or (wheel is None and not _is_own_wheel(file)):
         return base.clone(addl_layer=_PublishedPackage(packages=(f"{_DISTRIBUTION}=={__version__}",)))
     return base.with_source_file(file, _FOLDER).with_commands([f"uv pip install {_FOLDER}{file.name}"])
+
+
+def _is_own_wheel(file: Path) -> bool:
+    """In a folder like /tmp, another user could have put their own wheel where ours used to be."""
+    owners = (0, Path(__file__).stat().st_uid, *([os.getuid()] if os.name == "posix" else []))
+    return file.suffix == ".whl" and file.is_file() and file.lstat().st_uid in owners
 
 
 def _validate_wheel(wheel: str | os.PathLike[str]) -> Path:
