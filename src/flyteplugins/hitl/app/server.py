@@ -259,9 +259,16 @@ class _Server(uvicorn.Server):
 class _StandaloneServer(_Server):
     """The server of a process that only runs the app, and can be tuned for it."""
 
-    def __init__(self, app: ASGIApp, service: Service | None = None) -> None:
+    def __init__(self, app: ASGIApp, service: Service | None = None, proofs: Proofs | None = None) -> None:
         super().__init__(app)
         self._service = service
+        self._proofs = proofs
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        if self._proofs is not None:
+            self._proofs.have_ended = True
+            await asyncio.sleep(max(0, self._proofs.last_at + _KEEP_PORT_SECONDS - time.monotonic()))
+        await super().shutdown(sockets)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
@@ -312,10 +319,13 @@ class EmbeddedServer(_Server):
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
         self._proofs: Proofs = app.state.hitl.proofs
         self._is_stopped = is_stopped
-        self._stop_at = math.inf
+        self._stop_at = self._proofs_end_at = math.inf
 
     async def on_tick(self, counter: int) -> bool:
         if self._is_stopped.is_set():
+            # Anyone can keep a request running until the script exits anyway.
+            self._proofs_end_at = min(self._proofs_end_at, time.monotonic() + 2 * _CONFIRMATION_SECONDS)
+            self._proofs.have_ended |= time.monotonic() >= self._proofs_end_at
             # A request that is still running may be the answer that ended the script.
             if self.server_state.tasks:
                 self._stop_at = math.inf
@@ -350,7 +360,7 @@ def serve(
         server = _StandaloneServer(_app_without_store())
     else:
         app = create_app(service, settings=settings, ended_runs=EndedRuns(service), is_local=is_local)
-        server = _StandaloneServer(app, service)
+        server = _StandaloneServer(app, service, app.state.hitl.proofs if is_local else None)
 
     def stop(*_: object) -> None:
         server.should_exit = True
