@@ -20,11 +20,10 @@ def browser() -> Iterator[Browser]:
 
 
 @pytest.fixture
-def app(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalApp]:
+def app(tmp_path: Path) -> Iterator[LocalApp]:
     """An app with a store in a local folder."""
     with local_app(str(tmp_path / "store")) as opened:
         yield opened
-        monkeypatch.setattr("flyteplugins.hitl.app.server._KEEP_PORT_SECONDS", 0)  # Saves a second in each test.
 
 
 @pytest.fixture

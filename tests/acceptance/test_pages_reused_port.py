@@ -81,7 +81,7 @@ def test_another_program_on_the_same_port_gets_no_token(
     context = browser.new_context()
     page = context.new_page()
     answer = opened(app, page)
-    keys = [value for _, value in parse_qsl(urlsplit(page.url).query)]
+    keys = [value for name, value in parse_qsl(urlsplit(page.url).query) if name != "item"]
     assert keys
     with page.expect_response("**/state?*") as checked:
         page.evaluate("connection.check()")

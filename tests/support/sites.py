@@ -246,7 +246,9 @@ def local_app(store: str, **settings: Any) -> Iterator[LocalApp]:
     try:
         yield app
     finally:
-        app.stop()
+        with pytest.MonkeyPatch.context() as monkeypatch:  # Saves a second in each browser test.
+            monkeypatch.setattr("flyteplugins.hitl.app.server._KEEP_PORT_SECONDS", 0)
+            app.stop()
 
 
 class Site(Asker):
