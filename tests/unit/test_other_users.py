@@ -88,7 +88,7 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
 def test_a_script_keeps_its_port_while_a_page_loads_its_scripts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("flyteplugins.hitl.app.server._KEEP_PORT_SECONDS", 600)
+    monkeypatch.setattr("flyteplugins.hitl.app.state._KEEP_PORT_SECONDS", 600)
     with local_app(str(tmp_path)) as app, ThreadPoolExecutor(1) as thread:
         httpx.get(app.link(app.ask()).url, headers={"Sec-Fetch-Dest": "document"})
         with pytest.raises(futures.TimeoutError):
@@ -97,7 +97,7 @@ def test_a_script_keeps_its_port_while_a_page_loads_its_scripts(
 
 
 def test_a_script_keeps_its_port_after_its_last_proof(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("flyteplugins.hitl.app.server._KEEP_PORT_SECONDS", 600)
+    monkeypatch.setattr("flyteplugins.hitl.app.state._KEEP_PORT_SECONDS", 600)
     with local_app(str(tmp_path)) as app, ThreadPoolExecutor(1) as thread:
         link = app.link(app.ask()).url
         state = urljoin(link, re.findall(r'data-state="(.*?)"', httpx.get(link).text)[0])

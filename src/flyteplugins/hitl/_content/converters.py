@@ -24,6 +24,7 @@ from typing import Any, BinaryIO, TextIO, TypeVar
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
+from .._forms.files import UPLOAD_ID
 from .._forms.stable import has_iterator, stable_text, with_sorted_sets
 from .._forms.validation import check_json_cost
 from .._storage.objects import is_disk_full
@@ -756,4 +757,4 @@ def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
 
 
 def _is_upload(value: Any) -> bool:
-    return is_a(value, "flyte", "File") and bool(re.search(r"/uploads/\w{26}/\w{26}$", value.path))
+    return is_a(value, "flyte", "File") and bool(re.search(rf"/uploads/[^/]+/{UPLOAD_ID.pattern}$", value.path))

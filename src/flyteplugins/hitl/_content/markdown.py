@@ -45,7 +45,7 @@ def render_markdown(text: str, images: Images = ()) -> str:
 
     try:
         rendered = _parser().render(text, {"images": dict(images), "steps": 0})
-        rendered.encode()
+        rendered.encode()  # Punycode in a link can decode to half a surrogate pair.
     except Exception:  # The text may come from anyone, so not even a bug in the parser may fail a task or a page.
         return "<p>" + escape(text).replace("\n", "<br>\n") + "</p>"
     return nh3.clean(
@@ -82,14 +82,14 @@ def _parser() -> MarkdownIt:
     # With `alt`, the rule also runs while the parser looks for the end of these blocks.
     blocks = ["paragraph", "reference", "blockquote", "list"]
     parser.block.ruler.before("table", "count", lambda state, start, end, silent: _count(state.env), {"alt": blocks})
-    parser.core.ruler.before("block", "count_cells", _count_cells)
+    parser.core.ruler.before("block", "limit_cells", _limit_cells)
     parser.core.ruler.after("block", "count", _count_blocks)
     parser.core.ruler.after("inline", "count_links", _count_links)
     return parser
 
 
-def _count_cells(state: StateCore) -> None:
-    """Counts before parsing, because the parser fills up the short rows of a table."""
+def _limit_cells(state: StateCore) -> None:
+    """Runs before parsing, because the parser fills up the short rows of a table."""
     cells = columns = 0
     for line in state.src.split("\n"):
         if not line:

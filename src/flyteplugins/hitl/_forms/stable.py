@@ -36,9 +36,9 @@ def in_order(values: Iterable[Any]) -> Iterable[Any]:
 
 
 def _sort_key(value: object) -> tuple[bool, Any]:
-    is_number = isinstance(value, (int, float)) and value == value  # NaN can't be sorted.
     if type(value) is str:  # What looks like an address is part of the text.
         return True, repr(value)
+    is_number = isinstance(value, (int, float)) and value == value  # NaN can't be sorted.
     return not is_number, value if is_number else _ADDRESS.sub("", repr(_sort_sets(value, {}, as_text=True)))
 
 

@@ -44,7 +44,6 @@ from .state import Proofs, max_connections
 logger = logging.getLogger("flyteplugins.hitl.app")
 
 _CONFIRMATION_SECONDS = 3.0  # How long a finished script waits for browsers to load the confirmation.
-_KEEP_PORT_SECONDS = 1.0  # See `Proofs`.
 _SHUTDOWN_SECONDS = 8  # For open requests. Kubernetes and Docker kill a process after 10 seconds or more.
 
 SILENT_SECONDS = 15.0
@@ -267,7 +266,7 @@ class _StandaloneServer(_Server):
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         if self._proofs is not None:
             self._proofs.have_ended = True
-            await asyncio.sleep(max(0, self._proofs.last_at + _KEEP_PORT_SECONDS - time.monotonic()))
+            await asyncio.sleep(self._proofs.seconds_to_keep_port())
         await super().shutdown(sockets)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
@@ -332,9 +331,7 @@ class EmbeddedServer(_Server):
             else:
                 self._stop_at = min(self._stop_at, time.monotonic() + _CONFIRMATION_SECONDS)
                 self._proofs.have_ended |= not self._unconfirmed or time.monotonic() >= self._stop_at
-                self.should_exit = (
-                    self._proofs.have_ended and time.monotonic() >= self._proofs.last_at + _KEEP_PORT_SECONDS
-                )
+                self.should_exit = self._proofs.have_ended and not self._proofs.seconds_to_keep_port()
         return await super().on_tick(counter)
 
     def run(self, sockets: list[socket.socket] | None = None) -> None:

@@ -144,12 +144,23 @@ class Limits:
         return owner in busy and not busy.issuperset(self.requests)
 
 
+_KEEP_PORT_SECONDS = 1.0
+
+
 @dataclass
 class Proofs:
-    """A script keeps its port for a moment after its last proof or page, because a browser's next request follows."""
+    """A local app keeps its port for a moment after its last proof or page, because a browser's next request follows.
+
+    Attributes:
+        last_at: The monotonic time of the last proof or page.
+        have_ended: Whether the app is stopping, and gives no more proofs.
+    """
 
     last_at: float = float("-inf")
     have_ended: bool = False
+
+    def seconds_to_keep_port(self) -> float:
+        return max(0.0, self.last_at + _KEEP_PORT_SECONDS - time.monotonic())
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,7 +5,7 @@ const CHECK_EVERY_MS = 4000;
 const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
 const DOUBLE_CLICK_MS = 300;
-const REPEAT_MS = 1300;
+const REPEAT_MS = 1300; // Impatient people click about once a second.
 const PORT_IS_KEPT_MS = 800; // A script keeps its port for a second after its last proof.
 const SOON_MS = 5 * 60 * 1000;
 const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
@@ -225,14 +225,21 @@ function holdLinks(connection) {
   document.addEventListener("auxclick", (event) => { if (event.button === 1) hold(event); });
 }
 
-// People keep clicking while the app is slow, and the inbox may open the next question between two clicks. So this keeps
-// the time of the last such click, and returns it.
-function lastRepeat(time) {
+// People keep clicking while the app is slow, and the inbox may open the next question between two clicks. So the next
+// page needs the time of the last such click.
+function saveRepeatedClick() {
   try {
-    if (time) sessionStorage.setItem("hitl repeat", time);
+    sessionStorage.setItem("hitl repeat", Date.now());
+  } catch {
+    // Storage is turned off.
+  }
+}
+
+function lastRepeatedClick() {
+  try {
     return Number(sessionStorage.getItem("hitl repeat"));
   } catch {
-    return 0; // Storage is turned off.
+    return 0;
   }
 }
 
@@ -240,7 +247,7 @@ function lastRepeat(time) {
 function sendOnce(form, connection) {
   let step = "typing";
   let sentAt = 0;
-  let repeatedAt = sent ? lastRepeat() : 0;
+  let repeatedAt = sent ? lastRepeatedClick() : 0;
   form.addEventListener("input", () => { if (step === "checking") step = "changed"; });
   const stop = () => {
     step = "typing";
@@ -252,7 +259,7 @@ function sendOnce(form, connection) {
       return;
     }
     event.preventDefault();
-    if (step !== "typing" && Date.now() - sentAt > DOUBLE_CLICK_MS) lastRepeat(Date.now());
+    if (step !== "typing" && Date.now() - sentAt > DOUBLE_CLICK_MS) saveRepeatedClick();
     if (step !== "typing" || form.getAttribute("aria-busy") === "true") return;
     if (Math.abs(Date.now() - repeatedAt) < REPEAT_MS) {
       repeatedAt = Date.now();

@@ -29,6 +29,8 @@ class Review {
     this.withOwnSummary = new Set();
     this.items = new ReviewItems(this.count, (parameters) => this.address("items", parameters), () => this.list.drawSoon());
     this.undoStack = [];
+    this.isUndoing = false;
+    this.isSubmitting = false;
     this.actions = 0; // Counts what the reviewer does. See `isIdleDuring`.
     this.body = document.getElementById("review-body");
     this.place = document.getElementById("review-form");
