@@ -599,7 +599,8 @@ def test_typing_does_not_confirm_the_dialog(app: LocalApp, page: Page) -> None:
     ready(page)
     page.locator("#review-send").click()
     expect(page.get_by_role("dialog")).to_be_visible()
-    page.keyboard.type("before noon and")
+    page.keyboard.type("before noon")  # Only one space, because a second would open the dialog again.
+    expect(page.get_by_role("dialog")).to_be_visible()
     confirm(page, "Cancel")
 
     assert app.is_open(request)
