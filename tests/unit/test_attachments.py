@@ -31,8 +31,8 @@ from pydantic import BaseModel
 
 from flyteplugins.hitl import show
 from flyteplugins.hitl._content import store_attachments
-from flyteplugins.hitl._content.attachments import HEAD_BYTES, media_type_of
-from flyteplugins.hitl._content.converters import CONVERTERS, PREVIEW_BYTES
+from flyteplugins.hitl._content.attachments import HEAD_BYTES, PREVIEW_BYTES, media_type_of
+from flyteplugins.hitl._content.converters import CONVERTERS
 from flyteplugins.hitl._core.concurrency import in_thread
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.blobs import Blobs

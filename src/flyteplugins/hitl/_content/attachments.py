@@ -4,20 +4,23 @@ from __future__ import annotations
 
 import codecs
 import io
+import json
 import os
 import re
 import shutil
 import stat
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, TypeVar
 
 from pydantic import JsonValue
 
 from .._storage.objects import folder_at, is_disk_full, seconds_to_retry, without_secrets
 from .._text import type_of
 from ..errors import StoreUnavailable
+
+T = TypeVar("T")
 
 HEAD_BYTES = 4096
 """How much of the beginning is read to detect the media type."""
@@ -241,3 +244,23 @@ def _clean(name: str) -> str:
     kept = "".join("_" if char in '/\\<>:"|?*' or not char.isprintable() else char for char in name)
     kept = kept.strip(" .").encode(errors="replace").decode()
     return (kept if len(kept) <= 150 else kept[:140] + kept[-10:]) or "file"  # The suffix stays.
+
+
+# Previews
+
+PREVIEW_BYTES = 256 * 1024
+"""The most that a page shows of one attachment. More would be slow to draw."""
+
+
+def preview_json(value: object) -> bytes:
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
+
+
+def rows_that_fit(rows: Iterable[T], max_bytes: int = PREVIEW_BYTES) -> list[T]:
+    kept: list[T] = []
+    for row in rows:
+        max_bytes -= len(preview_json(row)) + 1
+        if max_bytes < 0:
+            break
+        kept.append(row)
+    return kept

@@ -2,40 +2,30 @@
 
 from __future__ import annotations
 
-import codecs
-import csv
 import hashlib
-import io
 import json
 import logging
-import math
 import re
-import struct
-import threading
-import zlib
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, fields, is_dataclass, replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import fields, is_dataclass, replace
 from difflib import SequenceMatcher
-from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO, TextIO, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
 from .._forms.files import UPLOAD_ID
-from .._forms.stable import has_iterator, stable_text, with_sorted_sets
+from .._forms.stable import has_iterator, with_sorted_sets
 from .._forms.validation import check_json_cost
-from .._storage.objects import is_disk_full
 from .._storage.records import SORTED_DIGEST
 from .._text import clean_line, first_line, short_repr, truncate, type_of
-from ..errors import StoreUnavailable
 from ..show import Audio, Diff, Figure, File, Image, Json, Markdown, Pdf, Table, Text, Video
 from .attachments import (
     BINARY,
-    CSV,
     PDF,
+    PREVIEW_BYTES,
     SVG,
     TEXT,
     CannotShow,
@@ -45,30 +35,14 @@ from .attachments import (
     is_a,
     is_file,
     is_source,
+    preview_json,
+    rows_that_fit,
     source_of,
 )
+from .images import figure, picture
+from .tables import MAX_ROWS, table
 
 logger = logging.getLogger("flyteplugins.hitl")
-
-T = TypeVar("T")
-
-PREVIEW_BYTES = 256 * 1024
-"""The most that a page shows of one attachment. More would be slow to draw."""
-
-
-def _to_json(value: object) -> bytes:
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
-
-
-def _rows_that_fit(rows: Iterable[T], max_bytes: int = PREVIEW_BYTES) -> list[T]:
-    kept: list[T] = []
-    for row in rows:
-        max_bytes -= len(_to_json(row)) + 1
-        if max_bytes < 0:
-            break
-        kept.append(row)
-    return kept
-
 
 # Files and text
 
@@ -157,7 +131,7 @@ def tree(shown: Json, workspace: Workspace) -> Draft:
     return Draft(
         kind="json",
         files=(workspace.name_file(replace(source, media_type="application/json"), shown.name),),
-        preview=_to_json(nodes),
+        preview=preview_json(nodes),
         details=details,
     )
 
@@ -272,11 +246,11 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
     old, new = (_visible_lines(side, allows_crlf=b"\r\n" in before) for side in (before, after))
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
-    shown_rows = _rows_that_fit(rows[:MAX_DIFF_ROWS])
+    shown_rows = rows_that_fit(rows[:MAX_DIFF_ROWS])
     return Draft(
         kind="diff",
         files=tuple(files),
-        preview=_to_json(shown_rows),
+        preview=preview_json(shown_rows),
         details={
             "removed": sum(row["kind"] in ("removed", "changed") for row in rows),
             "added": sum(row["kind"] in ("added", "changed") for row in rows),
@@ -342,339 +316,6 @@ def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]] | N
     left = [["".join(words[start:end]), kind != "equal"] for kind, start, end, _, _ in steps if start < end]
     right = [["".join(new_words[start:end]), kind != "equal"] for kind, _, _, start, end in steps if start < end]
     return left, right
-
-
-# Tables
-
-MAX_ROWS = 2_000
-MAX_COLUMNS = 100
-MAX_CELL_CHARACTERS = 500
-_MAX_ROW_CHARACTERS = 2_000_000
-
-Cell = str | None
-
-
-@dataclass(frozen=True)
-class Rows:
-    """A table from any library.
-
-    Attributes:
-        are_numbers: Whether each column is sorted and aligned as numbers.
-        first: The first rows as text. Missing values are `None`.
-        source: The CSV file with all rows.
-    """
-
-    columns: Sequence[str]
-    are_numbers: Sequence[bool]
-    first: Iterable[Sequence[Cell]]
-    count: int
-    source: Source
-
-
-def table(shown: Table, workspace: Workspace) -> Draft:
-    try:
-        rows = _read_rows(shown.frame, shown.rows, workspace)
-        names = [truncate(name, MAX_CELL_CHARACTERS) for name in rows.columns[:MAX_COLUMNS]]
-        columns = list(zip(names, rows.are_numbers, strict=False))
-        cells = (
-            [None if cell is None else truncate(cell, MAX_CELL_CHARACTERS) for cell in row[:MAX_COLUMNS]]
-            for row in rows.first
-        )
-        first = _rows_that_fit(cells, PREVIEW_BYTES - len(_to_json(columns)))
-    except Exception as error:  # The libraries raise their own errors, and so may objects in the cells.
-        if isinstance(error, (CannotShow, StoreUnavailable)) or is_disk_full(error):
-            raise
-        raise CannotShow(f"it can't be written as CSV: {error}. Convert its columns to text and numbers.") from None
-    if not rows.columns:
-        raise CannotShow("it has no columns. Leave it out, or show another table.")
-    is_cut = len(first) < rows.count or len(columns) < len(rows.columns)
-    return Draft(
-        kind="table",
-        files=(workspace.name_file(rows.source, shown.name),),
-        preview=_to_json({"columns": columns, "rows": first}),
-        details={"rows": rows.count, "columns": len(rows.columns), "is_cut": is_cut},
-    )
-
-
-def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
-    if is_a(frame, "pandas", "Series"):
-        frame = frame.to_frame()
-    if is_a(frame, "pandas", "DataFrame"):
-        return _pandas_rows(frame, limit, workspace)
-    if is_a(frame, "polars", "LazyFrame"):
-        raise CannotShow("it is a lazy frame, which has no rows yet. Call `collect()` on it first.")
-    if is_a(frame, "polars", "DataFrame"):
-        return _polars_rows(frame, limit, workspace)
-    if is_file(frame):
-        return _csv_rows(source_of(frame, workspace), limit)
-    raise CannotShow(
-        f"it is {type_of(frame)}, not a table. Pass a data frame from pandas or polars, or the path of a CSV file."
-    )
-
-
-def _write_csv(write: Callable[[BinaryIO], object], workspace: Workspace) -> Source:
-    """Writes to a temporary file, or to memory if the disk is full."""
-    try:
-        path = workspace.get_folder() / "table.csv"
-        with path.open("wb") as file:
-            write(file)
-    except OSError:
-        write(buffer := io.BytesIO())
-        return Source(content=buffer.getvalue(), media_type=CSV)
-    return Source(content=path, media_type=CSV)
-
-
-def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
-    # Leave out an index that only counts the rows.
-    has_index = not (is_a(frame.index, "pandas", "RangeIndex") and frame.index.name is None)
-    frame = frame.copy(deep=False)
-    for number, (_, column) in enumerate(frame.items()):
-        if column.dtype == object:
-            frame.isetitem(number, _stable_cells(column).set_axis(frame.index))
-    if frame.index.dtype == object and frame.index.nlevels == 1:
-        frame.index = _stable_cells(frame.index.get_level_values(0))
-    source = _write_csv(partial(frame.to_csv, index=has_index, encoding="utf-8", lineterminator="\n"), workspace)
-    head = frame.head(limit)
-    if has_index:
-        names = ["" if name is None else str(name) for name in frame.index.names]
-        head = head.reset_index(names=names, allow_duplicates=True)
-    names = [
-        " / ".join(filter(None, map(str, name))) if isinstance(name, tuple) else str(name) for name in head.columns
-    ]
-    are_numbers = [getattr(dtype, "kind", "O") in "iuf" for dtype in head.dtypes]
-    first = _as_text(head.itertuples(index=False, name=None), head.dtypes)
-    return Rows(names, are_numbers, first, len(frame), source)
-
-
-def _stable_cells(column: Any) -> Any:
-    from pandas.api.types import is_scalar
-
-    cells = [cell if is_scalar(cell) else stable_text(cell) for cell in column]
-    return type(column)(cells, dtype=object, name=column.name)
-
-
-def _polars_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
-    def write_rows(file: BinaryIO) -> None:
-        writer = csv.writer(codecs.getwriter("utf-8")(file), lineterminator="\n")
-        writer.writerow(frame.columns)
-        writer.writerows(frame.iter_rows())
-
-    # Polars can't write lists and structs as CSV.
-    source = _write_csv(write_rows if any(dtype.is_nested() for dtype in frame.dtypes) else frame.write_csv, workspace)
-    are_numbers = [bool(dtype.is_numeric()) for dtype in frame.dtypes]
-    first = _as_text(frame.head(limit).iter_rows(), frame.dtypes)
-    return Rows(frame.columns, are_numbers, first, len(frame), source)
-
-
-def _csv_rows(source: Source, limit: int) -> Rows:
-    """A CSV file, stored as it is."""
-    rows: list[list[Cell]] = []
-    count = 0
-    try:
-        with io.TextIOWrapper(source.open(), encoding="utf-8-sig", newline="") as file:
-            reader = _read_csv(file, "\t" if source.suffix == ".tsv" else ",")
-            names = next(reader, [])
-            for count, row in enumerate(reader, 1):
-                if count <= limit:
-                    rows.append([truncate(cell, MAX_CELL_CHARACTERS) or None for cell in row[:MAX_COLUMNS]])
-                    names += [""] * (len(row) - len(names))  # Show extra cells, because other programs read them.
-    except (OSError, UnicodeDecodeError, csv.Error) as error:
-        raise CannotShow(f"it is not a CSV file in UTF-8: {error}. Show it with `hitl.show.File`.") from None
-    first = [(*row, *[None] * (min(len(names), MAX_COLUMNS) - len(row))) for row in rows]
-    are_numbers = [_are_numbers(cells) for cells in zip(*first, strict=True)] or [False] * len(names)
-    return Rows(names, are_numbers, first, count, replace(source, media_type=CSV))
-
-
-def _read_csv(file: TextIO, delimiter: str) -> Iterator[list[str]]:
-    """Like `csv.reader`, which only limits the length of a cell, not that of a row."""
-    characters = 0
-
-    def lines() -> Iterator[str]:
-        nonlocal characters
-        while line := file.readline(_MAX_ROW_CHARACTERS + 1):
-            characters += len(line)
-            if characters > _MAX_ROW_CHARACTERS:
-                raise CannotShow(f"a row has over {_MAX_ROW_CHARACTERS:,} characters. Show it with `hitl.show.File`.")
-            yield line
-
-    for row in csv.reader(lines(), delimiter=delimiter):
-        characters = 0
-        yield row
-
-
-def _are_numbers(cells: tuple[Cell, ...]) -> bool:
-    present = [cell for cell in cells if cell is not None]
-    try:
-        return bool(present) and all(math.isfinite(float(cell)) for cell in present)
-    except ValueError:
-        return False
-
-
-def _as_text(rows: Iterable[Sequence[Any]], dtypes: Iterable[Any]) -> Iterator[tuple[Cell, ...]]:
-    # These formats leave out digits that only come from the binary representation.
-    formats = [".7g" if str(dtype).lower() in ("float16", "float32") else ".15g" for dtype in dtypes]
-    for row in rows:
-        yield tuple(_cell(value, format_) for value, format_ in zip(row, formats, strict=True))
-
-
-def _cell(value: Any, format_: str) -> Cell:
-    if value is None or type(value).__name__ in ("NaTType", "NAType"):
-        return None
-    if isinstance(value, float) or is_a(value, "numpy", "floating"):
-        return None if math.isnan(value) else format(float(value), format_)
-    return str(value)
-
-
-# Images and figures
-
-MAX_PIXELS = 64_000_000
-"""An image of this size takes a quarter of a gigabyte in the browser, however small its file is."""
-
-MAX_IMAGE_BYTES = 32 * 1024 * 1024
-MAX_SVG_BYTES = 2 * 1024 * 1024
-"""Less, because browsers redraw every element."""
-
-_PNG_COLOR_TYPES = {1: 0, 3: 2, 4: 6}
-"""By the number of channels."""
-
-_DOTS_PER_INCH = 144
-_drawing = threading.Lock()
-"""Neither matplotlib nor plotly can draw two figures at once."""
-
-
-def picture(image: Image, workspace: Workspace) -> Draft:
-    source = _image_source(image.content, workspace)
-    if not source.media_type.startswith("image/"):
-        raise CannotShow(
-            "it is not an image that browsers show. Pass a PNG, JPEG, GIF, WebP, AVIF, BMP or SVG, a Pillow image or "
-            "an array, or show it with `hitl.show.File`."
-        )
-    details: dict[str, JsonValue] = {"alt": image.alt}
-    width, height, limit = 0, 0, MAX_SVG_BYTES
-    if source.media_type != SVG:
-        (width, height), limit = _pixels(source), MAX_IMAGE_BYTES
-        details.update(width=width, height=height)
-    # A page offers a withheld image only as a download.
-    if width * height > MAX_PIXELS:
-        details["withheld"] = f"It has {width:,} × {height:,} pixels, too many to show in a browser."
-    elif source.size > limit:
-        details["withheld"] = f"Its file is larger than {limit // 1024**2} MB, too large to show on a page."
-    return Draft(kind="image", files=(workspace.name_file(source, image.name),), details=details)
-
-
-def _image_source(content: Any, workspace: Workspace) -> Source:
-    if is_source(content):
-        return source_of(content, workspace)
-    if is_a(content, "PIL", "Image"):
-        return source_of(_pillow_png(content), workspace)
-    if is_a(content, "numpy", "ndarray"):
-        return source_of(_array_png(content), workspace)
-    raise CannotShow(
-        f"it is {type_of(content)}, not an image. Pass a path (`pathlib.Path`), bytes, a flyte.io.File, a Pillow image "
-        "or an array."
-    )
-
-
-def _pixels(source: Source) -> tuple[int, int]:
-    """Width and height, read from the header without decoding the image."""
-    import imagesize
-
-    # The library would need gigabytes for a crafted AVIF file, to find its rotation or to read a long header.
-    is_avif = source.media_type == "image/avif"
-    try:
-        with io.BytesIO(source.head(1024 * 1024)) if is_avif else source.open() as file:
-            width, height = imagesize.get(file, exif_rotation=not is_avif)
-    except Exception:  # Damaged files make the library raise anything.
-        width, height = -1, -1
-    if width < 1 or height < 1:
-        raise CannotShow(
-            f"it looks like {source.media_type}, but its size can't be read, so it is incomplete or damaged. Check the "
-            "file, or show it with `hitl.show.File`."
-        )
-    return int(width), int(height)
-
-
-def _pillow_png(image: Any) -> bytes:
-    buffer = io.BytesIO()
-    kept = image if image.mode in ("1", "L", "LA", "P", "RGB", "RGBA", "I;16") else image.convert("RGB")
-    try:
-        # Keep the color profile, but no text metadata, which may be private.
-        kept.save(buffer, format="PNG", pnginfo=None, icc_profile=kept.info.get("icc_profile"))
-    except (OSError, ValueError) as error:
-        raise CannotShow(f"Pillow can't write it as PNG: {error}. Check that it was read completely.") from None
-    return buffer.getvalue()
-
-
-def _array_png(array: Any) -> bytes:
-    shape = tuple(int(length) for length in array.shape)
-    if len(shape) == 2:
-        shape = (*shape, 1)
-    if len(shape) != 3 or shape[2] not in _PNG_COLOR_TYPES or 0 in shape:
-        raise CannotShow(
-            f"the array has the shape {tuple(array.shape)}. Pass height × width, or height × width × 3 or 4 channels."
-        )
-    _check_values(array)
-    height, width, channels = shape
-    factor = 255 if array.dtype.kind in "bf" else 1
-    # Convert one row at a time to save memory. Each starts with its filter; 0 is none.
-    lines = (b"\0" + (row * factor).round().astype("uint8").tobytes() for row in array)
-    compressor = zlib.compressobj()
-    pixels = b"".join([*map(compressor.compress, lines), compressor.flush()])
-    header = struct.pack(">IIBBBBB", width, height, 8, _PNG_COLOR_TYPES[channels], 0, 0, 0)
-    chunks = _png_chunk(b"IHDR", header), _png_chunk(b"IDAT", pixels), _png_chunk(b"IEND", b"")
-    return b"\x89PNG\r\n\x1a\n" + b"".join(chunks)
-
-
-def _check_values(array: Any) -> None:
-    kind = array.dtype.kind
-    if kind not in "buif":
-        raise CannotShow(
-            f"the array contains {array.dtype}, not numbers. Pass integers from 0 to 255 or floats from 0 to 1."
-        )
-    if kind == "b":
-        return
-    lowest, highest = float(array.min()), float(array.max())
-    if not (lowest >= 0 and highest <= (1.0 if kind == "f" else 255)):  # Also true for NaN.
-        raise CannotShow(
-            f"the {array.dtype} array contains numbers from {lowest:g} to {highest:g}. Pass integers from 0 to 255 or "
-            "floats from 0 to 1, without NaN."
-        )
-
-
-def _png_chunk(kind: bytes, content: bytes) -> bytes:
-    return struct.pack(">I", len(content)) + kind + content + struct.pack(">I", zlib.crc32(kind + content))
-
-
-def figure(shown: Figure, workspace: Workspace) -> Draft:
-    with _drawing:
-        if is_a(shown.figure, "plotly", "BaseFigure"):
-            content = _plotly_png(shown.figure)
-        elif is_a(shown.figure, "matplotlib", "Figure"):
-            content = _matplotlib_png(shown.figure)
-        else:
-            raise CannotShow(f"it is {type_of(shown.figure)}, not a figure. Pass a matplotlib or plotly figure.")
-    return picture(Image(content, title=shown.title, name=shown.name, alt=shown.alt), workspace)
-
-
-def _matplotlib_png(shown: Any) -> bytes:
-    buffer = io.BytesIO()
-    try:
-        # Leave out matplotlib's version: a retried task must produce the same file.
-        shown.savefig(buffer, format="png", dpi=_DOTS_PER_INCH, bbox_inches="tight", metadata={"Software": None})
-    except Exception as error:  # Drawing runs the author's code, such as formatters, and TeX.
-        raise CannotShow(f"matplotlib can't draw it: {error}. Try `figure.savefig` to see why.") from None
-    return buffer.getvalue()
-
-
-def _plotly_png(shown: Any) -> bytes:
-    try:
-        content: bytes = shown.to_image(format="png", scale=2)
-    except Exception as error:  # A missing package and a missing browser raise different errors.
-        raise CannotShow(
-            f"plotly can't draw it: {first_line(error)}. Install `kaleido` and Chrome (`plotly_get_chrome`), "
-            "or draw the figure elsewhere and show the image."
-        ) from None
-    return content
 
 
 # Choosing a converter
