@@ -18,7 +18,7 @@ import httpx
 import pytest
 
 from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
-from flyteplugins.hitl.app import embedded
+from flyteplugins.hitl.app import embedded, ports
 from tests.support.cli import hitl
 from tests.support.sites import local_app
 from tests.support.stub_servers import endless_server
@@ -39,31 +39,31 @@ def test_only_the_start_of_an_endless_reply_is_read() -> None:
 def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_sockets(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    with embedded.listen(None) as listener:
-        if embedded._owner_of(listener.getsockname(), (embedded.LOOPBACK, 0), embedded._LISTENING) is None:
+    with ports.listen(None) as listener:
+        if ports.owner_of(listener.getsockname(), (ports.LOOPBACK, 0), ports.LISTENING) is None:
             pytest.skip("This kernel can't look up a single socket.")
 
     def connect(address: str) -> bool:
         with monkeypatch.context() as patched, socket.socket() as stranger:
             give_to_stranger(stranger, patched)
             stranger.settimeout(30)
-            stranger.connect((embedded.LOOPBACK, urlsplit(address).port))
+            stranger.connect((ports.LOOPBACK, urlsplit(address).port))
             assert stranger.recv(1) == b""
         return httpx.get(address).is_redirect
 
     searches: list[object] = []
     monkeypatch.setattr(webbrowser, "open", connect)
-    monkeypatch.setattr(embedded, "_is_own_connection", lambda *ends: searches.append(ends))
+    monkeypatch.setattr(embedded, "is_own_connection", lambda *ends: searches.append(ends))
     assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
     assert not searches
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the address to other users.")
 def test_the_table_of_all_sockets_also_tells_them_apart(monkeypatch: pytest.MonkeyPatch) -> None:
-    with embedded.listen(None) as listener, socket.create_connection(listener.getsockname()) as client:
-        assert embedded._is_own_connection(client.getsockname(), listener.getsockname())
+    with ports.listen(None) as listener, socket.create_connection(listener.getsockname()) as client:
+        assert ports.is_own_connection(client.getsockname(), listener.getsockname())
         give_to_stranger(client, monkeypatch)
-        assert not embedded._is_own_connection(client.getsockname(), listener.getsockname())
+        assert not ports.is_own_connection(client.getsockname(), listener.getsockname())
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the owners of connections.")
@@ -74,7 +74,7 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
     with local_app(str(tmp_path)) as app:
         app.stop()
         port = app.port
-        with embedded.listen(port) as listener, socket.create_connection((embedded.LOOPBACK, port)):
+        with ports.listen(port) as listener, socket.create_connection((ports.LOOPBACK, port)):
             kept, _ = listener.accept()
             listener.close()
             with kept:
@@ -115,7 +115,7 @@ def test_serve_does_not_leave_its_port_to_another_user(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_listening: bool
 ) -> None:
     with socket.socket() as stranger:
-        stranger.bind((embedded.LOOPBACK, 0))
+        stranger.bind((ports.LOOPBACK, 0))
         if is_listening:
             stranger.listen()
         give_to_stranger(stranger, monkeypatch)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import logging
-import socket
-from contextlib import ExitStack
 
 import rich_click as click
 
@@ -31,7 +29,7 @@ from .session import Output, common_options, examples, find_store
 @common_options
 def serve(host: str, port: int, no_default_store: bool, store: str | None, as_json: bool) -> None:
     """Run the web app that shows the forms."""
-    from ..app import embedded, server
+    from ..app import ports, server
 
     output = Output(as_json=as_json, store=store)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s", force=True)
@@ -39,11 +37,11 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         settings = Settings.from_environment()
         url, source = find_store(store, settings)
         service = None if no_default_store and source == "default" else Service(open_store(url, settings))
-        is_local = host in (embedded.LOOPBACK, "localhost")
-        listener, reserved = embedded.take_port(port) if is_local else _listen_on(host, port)
+        is_local = host in (ports.LOOPBACK, "localhost")
+        listener, reserved = ports.take_port(port) if is_local else ports.take_address(host, port)
         actual_port = listener.getsockname()[1]
         if port not in (0, actual_port):
-            if not embedded.is_own_port(port):
+            if not ports.is_own_port(port):
                 listener.close()
                 reserved.close()
                 raise HitlError(f"Port {port} may belong to another user, who could read your links. Use another one.")
@@ -60,14 +58,3 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         output.fail(error)
     except OSError as error:
         output.fail(HitlError(f"Cannot listen on {host}:{port}: {error}. Use another --host or --port."))
-
-
-def _listen_on(host: str, port: int) -> tuple[socket.socket, ExitStack]:
-    from ..app import embedded
-
-    with ExitStack() as on_error:
-        listener, reserved = on_error.enter_context(embedded.bind(host, port)), on_error.enter_context(ExitStack())
-        if host == "0.0.0.0" and not embedded.reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
-            raise OSError("another program has this port on [::1], where browsers look for `localhost` first")
-        on_error.pop_all()
-        return listener, reserved

@@ -1,0 +1,129 @@
+"""Takes ports for the app, and keeps other users of the machine away from them."""
+
+from __future__ import annotations
+
+import errno
+import os
+import secrets
+import socket
+import struct
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from ..errors import AppUnavailable
+
+LOOPBACK = "127.0.0.1"
+
+ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
+_NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
+
+
+def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
+    """Listens on a port on which no other user can get a browser's requests. Also returns what reserves it for IPv6."""
+    # Other users can take all ports that the system would offer first.
+    for wanted in (preferred, None, *secrets.SystemRandom().sample(range(10_000, 65_536), 1000)):
+        with ExitStack() as unsafe:
+            listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
+            port = listener.getsockname()[1]
+            # Another user may have had the port since the last run, and browsers would reuse those connections.
+            if (port != preferred or not _has_foreign_sockets(port)) and _reserve_ipv6(port, reserved):
+                unsafe.pop_all()
+                return listener, reserved
+    raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
+
+
+def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
+    """Like `take_port`, but for any address, and raises `OSError` if the port is in use."""
+    with ExitStack() as on_error:
+        listener, reserved = on_error.enter_context(bind(host, port)), on_error.enter_context(ExitStack())
+        if host == "0.0.0.0" and not _reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
+            raise OSError("another program has this port on [::1], where browsers look for `localhost` first")
+        on_error.pop_all()
+        return listener, reserved
+
+
+def _reserve_ipv6(port: int, reserved: ExitStack) -> bool:
+    """Keeps others off a port of `[::1]`, which browsers and SSH try first for `localhost`. `False` if it's taken."""
+    try:
+        reserved.enter_context(socket.socket(socket.AF_INET6)).bind(("::1", port))
+    except OSError as error:
+        return error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
+    return True
+
+
+def listen(preferred_port: int | None) -> socket.socket:
+    """Binds a loopback port right away, so that no other process can take it in the meantime."""
+    try:
+        return bind(LOOPBACK, preferred_port or 0)
+    except OSError:
+        return bind(LOOPBACK, 0)
+
+
+def bind(host: str, port: int) -> socket.socket:
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    # asyncio only turns off Nagle's algorithm if the protocol is set. With it, replies take 40 ms longer.
+    listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
+    try:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.bind((host, port))
+        listener.listen(socket.SOMAXCONN)
+    except OSError:
+        listener.close()
+        raise
+    return listener
+
+
+# Who owns a socket
+
+
+def owner_of(local: tuple[str, int], remote: tuple[str, int], state: int) -> int | None:
+    """The user of a socket in this state, or `None`. Much faster than the kernel's tables, but not always supported."""
+    # See sock_diag(7) for `nlmsghdr`, `inet_diag_req_v2` and `inet_diag_msg`.
+    ends = struct.pack("!HH16s16s", local[1], remote[1], socket.inet_aton(local[0]), socket.inet_aton(remote[0]))
+    query = struct.pack("=IHH8xBB2xi36s4xq", 72, _SOCK_DIAG, 1, socket.AF_INET, socket.IPPROTO_TCP, -1, ends, -1)
+    if sys.platform == "linux" and "WSL_DISTRO_NAME" not in os.environ:
+        with (
+            suppress(OSError, struct.error),
+            socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_DIAG) as kernel,
+        ):
+            kernel.send(query)
+            kind, found, user = struct.unpack_from("=4xH11xB62xI", kernel.recv(4096, socket.MSG_DONTWAIT))
+            return int(user) if (kind, found) == (_SOCK_DIAG, state) else None
+    return None
+
+
+def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
+    """Whether a local connection comes from this user. Only Linux shows other users the addresses that you open."""
+    if sys.platform != "linux":
+        return True
+    # In the kernel's tables, `127.0.0.1:80` is `0100007F:0050`.
+    source, target = (
+        f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X}" for host, port in (client, server)
+    )
+    for local, remote, state, user in _sockets():
+        if local.endswith(source) and remote.endswith(target):
+            # Root can read everything anyway, and forwards the browser's connections on WSL.
+            return state == ESTABLISHED and user in (0, os.getuid())
+    return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
+
+
+def is_own_port(port: int) -> bool:
+    """Whether only this user listens on a port that is taken. Linux doesn't list sockets that are only bound."""
+    is_listening = any(local.endswith(f":{port:04X}") and state == LISTENING for local, _, state, _ in _sockets())
+    return sys.platform != "linux" or (is_listening and not _has_foreign_sockets(port))
+
+
+def _has_foreign_sockets(port: int) -> bool:
+    """Whether another user listens on a port, or has a connection on it. Only Linux shows that."""
+    return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
+
+
+def _sockets() -> Iterator[tuple[str, str, int, int]]:
+    """Yields both ends, the state and the user of each TCP socket on Linux."""
+    for table in ("tcp", "tcp6"):
+        with suppress(OSError):
+            for line in Path("/proc/net", table).read_text().splitlines()[1:]:
+                _, local, remote, state, _, _, _, user, *_ = line.split()
+                yield local, remote, int(state, 16), int(user)
