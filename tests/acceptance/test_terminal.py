@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import signal
+import time
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,16 @@ KEYED = """
 import flyteplugins.hitl as hitl
 
 print(hitl.new_event("deploy", data_type=bool, idempotency_key="release-7", timeout_seconds=None).wait())
+"""
+
+SLOW_STEP = """
+import select, sys
+import flyteplugins.hitl as hitl
+
+hitl.approve("Refund 1?")
+print("working", flush=True)
+select.select([sys.stdin], [], [])
+print("second", hitl.approve("Refund 2?", name="second"))
 """
 
 TOOLS = """
@@ -102,6 +113,24 @@ def test_a_typed_answer_is_sent_again_after_an_outage(tmp_path: Path, s3_server:
             script.wait_for_success()
 
     assert rows_with(script, "answer bool True")
+
+
+def test_an_answer_that_is_repeated_does_not_go_to_the_next_question(tmp_path: Path) -> None:
+    (tmp_path / "slow.py").write_text(SLOW_STEP)
+    with terminal_script(tmp_path / "slow.py", home=tmp_path) as script:
+        script.wait_for_text(INVITATION)
+        script.type("y\n")
+        script.wait_for_text("working")
+        script.type("y\n")
+        script.wait_for_text("Refund 2?")
+        for _ in range(5):
+            script.type("y\n")
+            time.sleep(0.2)
+        script.wait_for_text("To answer “second” here")
+        script.type("n\n")
+        script.wait_for_success()
+
+    assert script.lines[-1].startswith("second") and "False" in script.lines[-1]
 
 
 def test_answer_a_local_flyte_run(tmp_path: Path) -> None:

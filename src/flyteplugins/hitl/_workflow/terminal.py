@@ -383,6 +383,10 @@ class Terminal:
                     self._is_listening = False
                     return
                 before, question = self._prompted, self._only_question(keyboard)
+                if question is not before and question is not None and keyboard.line():
+                    # Someone who has waited for a reaction repeats their last answer, and may not have stopped yet.
+                    keyboard.drop()
+                    self._paused_until, question = time.monotonic() + _PAUSE_SECONDS, None
                 self._prompted = question
                 if question is not before:
                     keyboard.drop()  # Typed before the instructions were visible.
