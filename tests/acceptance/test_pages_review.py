@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import datetime, timedelta, timezone
 from typing import Any, Literal
 
 import httpx
@@ -590,6 +591,28 @@ def test_a_second_undo_during_a_stall_is_ignored(app: LocalApp, page: Page) -> N
     all_kept(page)
 
     assert list(app.decisions(request)) == [0]
+
+
+def test_repeated_saves_during_a_stall_do_not_decide_the_next_item(app: LocalApp, page: Page) -> None:
+    request = app.review(INVOICES, Invoice, initial=INVOICES)
+    app.open(page, request)
+    ready(page)
+    held, save = hold(page, "**/review/progress"), page.get_by_role("button", name="Save and continue")
+    start = datetime.now(timezone.utc)
+    for seconds in range(2):
+        page.clock.set_fixed_time(start + timedelta(seconds=seconds))
+        save.click()
+    wait_until_held(page, held, 1)
+    held[0].continue_()
+    heading(page, 2, 4)
+    save.click()
+
+    expect(page.locator("#live")).to_contain_text("your last click was ignored")
+    assert list(app.decisions(request)) == [0]
+    page.clock.set_fixed_time(start + timedelta(seconds=3))
+    save.click()
+    wait_until_held(page, held, 2)
+    expect(page.locator("#live")).to_be_hidden()
 
 
 def test_typing_does_not_confirm_the_dialog(app: LocalApp, page: Page) -> None:

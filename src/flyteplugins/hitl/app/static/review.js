@@ -31,6 +31,7 @@ class Review {
     this.undoStack = [];
     this.isUndoing = false;
     this.isSubmitting = false;
+    this.lastSave = { number: null, at: 0, repeatedAt: 0 };
     this.actions = 0; // Counts what the reviewer does. See `isIdleDuring`.
     this.body = document.getElementById("review-body");
     this.place = document.getElementById("review-form");
@@ -275,15 +276,18 @@ class Review {
   }
 
   async decide(form, submitter) {
-    if (this.isMoving) return undefined;
     const number = this.number;
-    if (submitter && submitter.name === "withdraw") {
+    const isWithdrawal = submitter?.name === "withdraw";
+    if ((this.forms && !isWithdrawal && this.isRepeat(number)) || this.isMoving) return undefined;
+    if (isWithdrawal) {
       this.remember([[number, this.forms ? this.forms.saved : this.entriesBefore(number)]]);
       await this.change([[number, null]], number, "Cleared. ");
       return undefined;
     }
     if (this.isChoice) return this.choose(submitter.value);
     const entries = entriesOf(form);
+    if (this.lastSave.repeatedAt && !this.rejected.size) showStatus(null);
+    this.lastSave = { number, at: Date.now(), repeatedAt: 0 };
     this.remember([[number, this.decided.has(number) ? this.forms.saved : null]]);
     this.forms.sent(entries);
     this.problem = null;
@@ -300,6 +304,19 @@ class Review {
     if (isIdle) return this.goOn(number, "Saved. ");
     this.draw();
     return this.queue.isEmpty ? announce(`Item ${number + 1} is saved.`) : undefined;
+  }
+
+  // People keep clicking Save while the app is slow. Those clicks must not accept the next item's suggestion.
+  isRepeat(number) {
+    const last = this.lastSave;
+    if (this.forms.isTyped(number)) return false;
+    if (number === last.number && (this.deciding === number || this.isMoving)) {
+      if (Date.now() - last.at > DOUBLE_CLICK_MS) last.repeatedAt = Date.now();
+      return true;
+    }
+    const isLate = number !== last.number && Math.abs(Date.now() - last.repeatedAt) < REPEAT_MS;
+    if (isLate) showNotice("This is the next item, so your last click was ignored.");
+    return isLate;
   }
 
   choose(key) {
