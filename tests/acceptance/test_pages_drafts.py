@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 from pydantic import BaseModel, SecretStr
 
-from tests.support.browser import accepted, add_comment, check_accessible, send
+from tests.support.browser import accepted, add_comment, check_accessible, hold, send, wait_until_held
 from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
@@ -97,3 +97,23 @@ def test_drafts_include_rows_but_no_secrets(app: LocalApp, page: Page) -> None:
     tour = request.wait()
     assert (tour.guide, tour.password.get_secret_value()) == ("Ada", "hunter3")
     assert [stop.place for stop in tour.stops] == ["Bath", "York"]
+
+
+def test_a_draft_that_arrives_late_does_not_replace_what_was_typed(app: LocalApp, page: Page) -> None:
+    app.open(page, app.ask(Tour))
+    page.get_by_role("button", name="Add stop").click()
+    page.get_by_label("Place").fill("Bath")
+    address = page.locator("form.answer").get_attribute("data-edit") or ""
+    held = hold(page, f"**/{address.lstrip('./')}*")
+    page.reload()
+    wait_until_held(page, held, 1)
+    page.get_by_label("Guide").fill("Ada")
+    page.wait_for_function("() => JSON.stringify({...sessionStorage}).includes('Ada')")
+    held[0].continue_()
+
+    expect(page.get_by_text("Your draft couldn’t be restored.")).to_be_visible()
+    expect(page.get_by_label("Guide")).to_have_value("Ada")
+    page.get_by_role("button", name="Try again").click()
+    wait_until_held(page, held, 2)
+    held[1].continue_()
+    expect(page.get_by_label("Place")).to_have_value("Bath")

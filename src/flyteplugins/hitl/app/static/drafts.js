@@ -53,12 +53,16 @@ class Draft {
     }
     const withoutKey = (entries) => JSON.stringify(entries.filter(([name]) => name !== "idempotency_key"));
     if (!kept || ("typed" in this.form.dataset && withoutKey(kept) === withoutKey(this.blank))) return;
+    await this.apply(kept);
+  }
+
+  async apply(kept) {
     // If the app can't add the draft's rows right now, the next visit tries again.
     this.isRestoring = true;
     if (!(this.fill(kept) || await this.fillByApp(kept))) {
       showNotice("Your draft couldn’t be restored.", makeButton("Try again", () => {
         hideNotice();
-        this.restore();
+        this.apply(kept);
       }));
       return;
     }
@@ -86,11 +90,14 @@ class Draft {
   }
 
   async fillByApp(entries) {
+    const before = JSON.stringify(this.entries);
     const sent = new FormData(this.form);
     for (const { name } of this.fields) sent.delete(name);
     for (const [name, text] of entries) sent.append(name, text);
     try {
-      replaceFields(this.form, await formWith(this.form, sent, this.form.dataset.edit));
+      const filled = await formWith(this.form, sent, this.form.dataset.edit);
+      if (JSON.stringify(this.entries) !== before) return false; // The reader has typed in the meantime.
+      replaceFields(this.form, filled);
       return true;
     } catch {
       return false;
