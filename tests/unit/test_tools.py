@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any
+from zoneinfo import ZoneInfo
 
 import flyte
 import pytest
@@ -81,6 +82,16 @@ def test_edits_are_validated_and_reported_to_the_model() -> None:
     assert result == 'Refund 1\n\nA person changed these arguments before the tool ran: {"amount": "20.50"}'
     assert bank.paid == [Decimal("20.50")]
     assert [error.field for error in asked[0].errors] == ["value.arguments.amount"] * 2
+
+
+def test_an_argument_that_only_its_schema_can_serialize() -> None:
+    @hitl.requires_approval
+    def schedule(zone: ZoneInfo | None = None) -> bool:
+        return zone == ZoneInfo("UTC")
+
+    with answers({"schedule": in_turn(edited(zone="UTC"), True)}):
+        assert schedule() is True
+        assert schedule(ZoneInfo("UTC")) is True
 
 
 def test_a_call_can_be_declined_after_its_arguments_have_become_invalid() -> None:

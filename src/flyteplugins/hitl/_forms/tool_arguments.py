@@ -15,7 +15,7 @@ from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 from pydantic import BaseModel, BeforeValidator, JsonValue, TypeAdapter, ValidationError
 from pydantic.errors import PydanticUserError
 from pydantic.fields import FieldInfo
-from pydantic_core import to_json
+from pydantic_core import PydanticSerializationError, to_json
 from typing_extensions import TypedDict
 
 from .._core.settings import Settings
@@ -174,7 +174,12 @@ def to_stable_json(value: Any, *, secrets: bool = False) -> Any:
         return parts if isinstance(value, Sequence) else sorted(parts, key=json.dumps)
     if isinstance(value, Iterator):
         raise ValueError("an iterator can only be read once")
-    return json.loads(to_json(repr(value) if isinstance(value, bytes) else value, inf_nan_mode="strings"))
+    try:
+        return json.loads(to_json(repr(value) if isinstance(value, bytes) else value, inf_nan_mode="strings"))
+    except PydanticSerializationError:
+        with contextlib.suppress(PydanticUserError):  # Only their schema can serialize types such as `ZoneInfo`.
+            return json.loads(TypeAdapter(type(value)).dump_json(value))
+        raise
 
 
 def is_edited(before: Any, after: Any) -> bool:
