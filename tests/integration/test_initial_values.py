@@ -602,6 +602,13 @@ class Connection(BaseModel):
         return key or None
 
 
+def test_a_key_keeps_the_characters_that_a_browser_replaces() -> None:
+    event = ask(dict[str, int], {"a\r\nb": 1, "c\0": 2})
+    answer_with_json(event, {"a\nb": 1, "c\ufffd": 3})
+
+    assert event.wait() == {"a\r\nb": 1, "c\0": 3}
+
+
 def test_an_edit_keeps_optional_secrets_and_hidden_fields() -> None:
     value = Connection(host="a", key=SecretStr("hunter2"), region="eu")
 

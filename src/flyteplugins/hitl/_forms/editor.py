@@ -246,12 +246,12 @@ class ValueEditor:
     def _merge_map(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         keys: dict[str, Any] = {}
         for key in original:
-            if (other := keys.setdefault(self._key(key, in_utc=True), key)) is not key:
+            if (other := keys.setdefault(self._key(key, as_sent=True), key)) is not key:
                 raise InvalidValue(
                     f"The keys {short_repr(other)} and {short_repr(key)} look the same in a form. Rename one."
                 )
         before = {
-            self._key(key, in_utc=True): baseline[key] for key in (baseline if isinstance(baseline, Mapping) else ())
+            self._key(key, as_sent=True): baseline[key] for key in (baseline if isinstance(baseline, Mapping) else ())
         }
         texts, rows, sent = list(keys), edits.rows.get(format_path(path)), edits.sent_at(path)
         sent_keys = {_in_one_spelling(json.dumps(key)): key for key in (sent if isinstance(sent, dict) else ())}
@@ -260,7 +260,7 @@ class ValueEditor:
             origins = {key: None if row is None else texts[row] for key, row in zip(sent_keys, rows, strict=True)}
         parts = {}
         for key, part in answer.items():
-            text = self._key(key, in_utc=True)
+            text = self._key(key, as_sent=True)
             spelled = _in_one_spelling(json.dumps(text))
             origin = origins.get(spelled, text) if text else text
             if origin not in keys:
@@ -349,8 +349,8 @@ class ValueEditor:
         except Exception as error:  # Authors' code may raise anything.
             raise InvalidValue(f"{short_repr(value)} can't be converted to JSON: {first_line(error)}.") from None
 
-    def _key(self, key: Any, *, in_utc: bool = False) -> str:
-        return key_text(self.to_json(_as_in_a_form(key) if in_utc and isinstance(key, datetime) else key))
+    def _key(self, key: Any, *, as_sent: bool = False) -> str:
+        return key_text(self.to_json(_as_in_a_form(key) if as_sent and isinstance(key, (datetime, str)) else key))
 
     def _text(self, value: Any) -> str:
         """Returns a text that is equal for values that look the same in a form."""
