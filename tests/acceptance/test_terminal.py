@@ -130,7 +130,8 @@ def test_an_answer_that_is_repeated_does_not_go_to_the_next_question(tmp_path: P
         script.type("n\n")
         script.wait_for_success()
 
-    assert script.lines[-1].startswith("second") and "False" in script.lines[-1]
+    assert script.lines[-1].startswith("second")
+    assert "False" in script.lines[-1]
 
 
 def test_answer_a_local_flyte_run(tmp_path: Path) -> None:

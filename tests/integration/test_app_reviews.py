@@ -254,6 +254,13 @@ def test_markup_in_items_is_sanitized(site: Site) -> None:
         assert "<script>alert" not in text
 
 
+def test_items_show_a_carriage_return_that_looks_like_a_line_break(site: Site) -> None:
+    link = ask(site, items=["-- a\rWHERE b", {"query": "-- a\rWHERE b"}])
+
+    for number in (1, 2):
+        assert "-- a<U+000D>WHERE b" in parse_page(site.client.get(f"{link.form_url}&item={number}")).text
+
+
 def test_partial_review_keeps_its_decisions_after_the_deadline(site: Site) -> None:
     link = ask(site, 3, allow_partial=True, timeout_seconds=2)
     assert save_decisions(site, link, {2: True}).status_code == 200

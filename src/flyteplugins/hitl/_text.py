@@ -17,6 +17,8 @@ _JOINERS = "\u200c\u200d"
 _BLANK = r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]"
 """Fillers and variation selectors, which Python considers printable."""
 
+_MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028\u2029\u202d\u202e]")
+
 _PLAIN = str.maketrans({"“": '"', "”": '"', "’": "'", "…": "...", "–": "-"})
 """ASCII replacements for the punctuation in our messages."""
 
@@ -74,6 +76,11 @@ def _clean_character(character: str) -> str:
     if character == "\n" or character.isprintable() or character in _JOINERS:
         return character
     return " " if character.isspace() else "\ufffd"
+
+
+def reveal_misleading(text: str) -> str:
+    """Spells out characters that reverse text, or look like a line break but don't end a comment in a shell or SQL."""
+    return _MISLEADING.sub(lambda found: f"<U+{ord(found[0]):04X}>", text)
 
 
 def invisible_characters(text: str) -> set[str]:

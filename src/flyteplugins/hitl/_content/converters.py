@@ -20,7 +20,7 @@ from .._forms.files import UPLOAD_ID
 from .._forms.stable import has_iterator, with_sorted_sets
 from .._forms.validation import check_json_cost
 from .._storage.records import SORTED_DIGEST
-from .._text import clean_line, first_line, short_repr, truncate, type_of
+from .._text import clean_line, first_line, reveal_misleading, short_repr, truncate, type_of
 from ..show import Audio, Diff, Figure, File, Image, Json, Markdown, Pdf, Table, Text, Video
 from .attachments import (
     BINARY,
@@ -71,14 +71,6 @@ _TEXT_KINDS = {Text: ("text", ".txt", 100_000), Markdown: ("markdown", ".md", 50
 """The kind and suffix of each, and how many bytes a page shows. Markdown is rendered each time the page opens."""
 
 
-_MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028\u2029\u202d\u202e]")
-"""Characters that reverse text, or look like a line break but don't end a comment in a shell or a database."""
-
-
-def _code_point(found: re.Match[str]) -> str:
-    return f"<U+{ord(found[0]):04X}>"
-
-
 def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
     kind, suffix, limit = _TEXT_KINDS[type(shown)]
     if isinstance(shown.text, str):
@@ -97,7 +89,7 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
     return Draft(
         kind=kind,
         files=(workspace.name_file(replace(source, media_type=TEXT), shown.name, suffix),),
-        preview=_MISLEADING.sub(_code_point, content).encode(),
+        preview=reveal_misleading(content).encode(),
         details=details,
     )
 
@@ -264,7 +256,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
 def _visible_lines(content: bytes, *, allows_crlf: bool) -> list[str]:
     """Splits text as shells and databases do. Otherwise, a line could seem to follow a comment that it's part of."""
     decoded = (content.replace(b"\r\n", b"\n") if allows_crlf else content).decode(errors="backslashreplace")
-    return [_MISLEADING.sub(_code_point, line) for line in decoded.removesuffix("\n").split("\n")] if content else []
+    return [reveal_misleading(line) for line in decoded.removesuffix("\n").split("\n")] if content else []
 
 
 def _lines_source(value: Any, workspace: Workspace) -> Source:

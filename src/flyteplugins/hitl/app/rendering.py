@@ -30,7 +30,7 @@ from .._forms.field_type import FormField
 from .._forms.files import format_size
 from .._forms.form import Form
 from .._forms.validation import label_from_name
-from .._text import truncate
+from .._text import reveal_misleading, truncate
 from ..errors import BodyTooLarge
 from .state import proof_key_of_app, state_of
 
@@ -135,6 +135,7 @@ _environment.filters.update(
     key_for=derive_key,
     humanize=label_from_name,
     as_json=partial(json.dumps, ensure_ascii=False),
+    reveal=reveal_misleading,
     shorten=truncate,
     visible_ends=_with_visible_ends,
     rounded=rounded,
