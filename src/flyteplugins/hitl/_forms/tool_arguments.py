@@ -177,8 +177,9 @@ def to_stable_json(value: Any, *, secrets: bool = False) -> Any:
     try:
         return json.loads(to_json(repr(value) if isinstance(value, bytes) else value, inf_nan_mode="strings"))
     except PydanticSerializationError:
-        with contextlib.suppress(PydanticUserError):  # Only their schema can serialize types such as `ZoneInfo`.
-            return json.loads(TypeAdapter(type(value)).dump_json(value))
+        with contextlib.suppress(PydanticUserError):  # Only their schema turns types such as `ZoneInfo` into text.
+            if isinstance(text := TypeAdapter(type(value)).dump_python(value, mode="json"), str):
+                return text
         raise
 
 
