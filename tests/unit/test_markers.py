@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
@@ -121,9 +122,8 @@ async def test_markers_that_could_not_be_written_are_written_later(local_store: 
         block(local_store, folder)
     request = await create_request(service, question(name="late"))
     await service.store.delete("open")
-    assert await open_names(service) == []
-    await service.markers.write_missing()
-    assert await open_names(service) == ["late"]
+    while await open_names(service) != ["late"]:
+        await asyncio.sleep(0.1)
 
     await answer_request(service, request)
     await service.store.delete("closed")

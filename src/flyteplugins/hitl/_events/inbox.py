@@ -12,12 +12,13 @@ import hashlib
 import logging
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from concurrent.futures import Future
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
-from .._core.concurrency import gather_limited, store_slot, with_timeout
+from .._core.concurrency import gather_limited, store_loop, store_slot, with_timeout
 from .._storage.records import Delivery, Message, Request, Response
 from .._storage.store import Store, new_nonce
 from ..errors import DamagedRecord, HitlError, RequestNotFound, StoreUnavailable
@@ -35,6 +36,8 @@ _ANSWERS_AT_ONCE = 4
 _WRITE_SECONDS = 2.0
 """How long to wait until a marker is written. Questions also work without it."""
 
+_RETRY_PAUSES = (1, 2, 4, 8, 16, 32, 32)
+
 _OPEN = "open"
 _CLOSED = "closed"
 _NO_DEADLINE = datetime(9999, 12, 31, 23, 59, 59, tzinfo=timezone.utc)
@@ -51,6 +54,7 @@ class Markers:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._missing: set[str] = set()
+        self._retries: Future[None] | None = None
 
     async def open(self, request: Request) -> None:
         """Lists a question as open."""
@@ -70,6 +74,16 @@ class Markers:
             self._missing.discard(path)
         else:
             self._missing.add(path)
+            if self._retries is None or self._retries.done():
+                with suppress(RuntimeError):  # The interpreter is shutting down.
+                    self._retries = store_loop.submit(self._retry)
+
+    async def _retry(self) -> None:
+        """Covers a short outage even if the workflow isn't waiting yet. While it waits, it calls `write_missing`."""
+        for pause in _RETRY_PAUSES:
+            if self._missing:
+                await asyncio.sleep(pause)
+                await self.write_missing()
 
     async def write_missing(self) -> None:
         """Retries the markers that couldn't be written."""

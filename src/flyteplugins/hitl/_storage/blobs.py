@@ -9,7 +9,7 @@ from pathlib import Path
 
 import obstore
 
-from .._core.concurrency import Slots, in_daemon_thread, in_thread, store_slot
+from .._core.concurrency import Slots, in_daemon_thread, in_thread
 from ..errors import DamagedRecord
 from .folders import LocalFolder
 from .objects import ERRORS
@@ -108,16 +108,12 @@ class LargeObjects:
         async def read(position: int) -> bytes:
             try:
                 until = min(position + CHUNK_BYTES, end)
-                async with store_slot():
-                    return bytes(await obstore.get_range_async(self._backend.bulk, path, start=position, end=until))
+                return bytes(await obstore.get_range_async(self._backend.bulk, path, start=position, end=until))
             except FileNotFoundError as error:
                 raise await self._missing_error(path, error) from None
 
         for position in range(start, end, CHUNK_BYTES):
-            try:
-                yield await read(position)
-            except ERRORS as error:
-                raise self._backend.unavailable("read", path, error) from None
+            yield await self._backend.retry(partial(read, position), "read", path)
 
     async def read(self, path: str, limit: int) -> bytes:
         """Reads an object of at most `limit` bytes."""
