@@ -16,8 +16,9 @@ from pydantic import BaseModel, SecretStr
 
 from flyteplugins.hitl import Channel, Event, Upload, requires_approval
 from tests.support.cli import COMMAND, cli_environment, hitl, terminal_command
+from tests.support.proxies import fault_proxy
 from tests.support.sites import Asker, Question, local_app
-from tests.support.stores import read_objects
+from tests.support.stores import RunningStore, read_objects
 
 pytestmark = pytest.mark.slow
 
@@ -290,6 +291,25 @@ def test_prompts_for_each_field(local_store: str) -> None:
     assert outcome is not None
     assert outcome.value == ORDER
     assert outcome.comment == "with milk"
+
+
+def test_typed_fields_survive_an_outage(s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in s3_server.environment.items():
+        monkeypatch.setenv(name, value)
+    asker = Asker(store := s3_server.fresh())
+    request = asker.ask(int)
+    with (
+        fault_proxy(s3_server.port) as proxy,
+        terminal_command("answer", request.request_id, store=store, **proxy.environment(s3_server)) as person,
+    ):
+        person.answer("Your answer:", "7")
+        person.answer("Comment:", "")
+        proxy.down()
+        person.answer("[Y/n]:", "")
+        person.wait_for_text("Can't send your answer yet")
+        proxy.up()
+        assert person.wait() == 0
+        assert "Answer accepted: 7" in person.shown
 
 
 def test_typed_secrets_are_hidden(local_store: str) -> None:

@@ -119,10 +119,11 @@ def test_closed_pipes_print_no_error(arguments: tuple[str, ...], local_store: st
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs Linux")
-def test_a_full_disk_is_reported_on_one_line(local_store: str) -> None:
+@pytest.mark.parametrize("name", ["list", "doctor"])
+def test_a_full_disk_is_reported_on_one_line(local_store: str, name: str) -> None:
     Asker(local_store).ask()
     with open("/dev/full", "w") as full:
-        command = [*COMMAND, "list", "--json", "--store", local_store]
+        command = [*COMMAND, name, "--json", "--store", local_store]
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, env=cli_environment())
 
     assert done.returncode == 1

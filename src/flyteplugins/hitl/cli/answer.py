@@ -24,6 +24,7 @@ from .._forms.files import FileField
 from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
 from .._storage.records import Request, Response, origin_part
+from .._storage.store import new_nonce
 from .._text import clean_line
 from .._workflow.terminal import has_numbers, key_of, parse_text, quote_call, short_answer, why_not_shown
 from ..errors import FieldError, InvalidAnswer, InvalidParameter, RequestClosed, StoreUnavailable
@@ -184,8 +185,9 @@ async def _prompt_and_send(
     while True:
         prompter.prompt(errors)
         submission = replace(submission, value=prompter.entries, comment=prompter.comment or "")
-        try:
-            return await _send(session, request, submission, wait=wait)
+        keyed = replace(submission, idempotency_key=submission.idempotency_key or new_nonce())
+        try:  # Giving up at once would lose everything that was typed.
+            return await Retries().call(partial(_send, session, request, keyed, wait=wait), "send your answer")
         except InvalidAnswer as error:
             errors = error.errors
 

@@ -75,7 +75,8 @@ def doctor(endpoint: str | None, store: str | None, as_json: bool) -> None:
         run_sync(checks.run())
         findings = checks.findings
     is_ok = all(finding.state != "failed" for finding in findings.values())
-    _print(output, settings, findings, is_ok=is_ok)
+    with output.reporting_a_full_disk():
+        _print(output, settings, findings, is_ok=is_ok)
     sys.exit(ExitCode.OK if is_ok else ExitCode.FAILED)
 
 

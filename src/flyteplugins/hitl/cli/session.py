@@ -9,7 +9,7 @@ import json
 import shutil
 import signal
 import sys
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from dataclasses import asdict, dataclass
 from enum import IntEnum
 from typing import Any, Literal, NoReturn, TextIO, TypeVar
@@ -125,6 +125,17 @@ class Output:
         except OSError:
             _discard_stdout()
             self.note(json.dumps(content) if self.as_json else text)
+
+    @contextlib.contextmanager
+    def reporting_a_full_disk(self) -> Iterator[None]:
+        """Exits with a one-line error if standard output is a file that can't grow."""
+        try:
+            yield
+        except OSError as error:
+            if error.errno != errno.ENOSPC:
+                raise
+            _discard_stdout()
+            self.fail(HitlError(f"Can't write the output: {error.strerror}."))
 
     def note(self, text: str) -> None:
         """Prints a message that is not part of the result."""
@@ -246,16 +257,12 @@ def command(
                 # The default handler would kill the process at once and leave the cursor hidden by the live table.
                 signal.signal(signal.SIGTERM, signal.default_int_handler)
             try:
-                run_sync(function(Session.open(store, output), **arguments))
+                with output.reporting_a_full_disk():
+                    run_sync(function(Session.open(store, output), **arguments))
             except HitlError as error:
                 output.fail(error)
             except (KeyboardInterrupt, click.Abort):
                 sys.exit(code_if_interrupted)
-            except OSError as error:
-                if error.errno != errno.ENOSPC:
-                    raise
-                _discard_stdout()
-                output.fail(HitlError(f"Can't write the output: {error.strerror}."))
 
         return click.command(name, epilog=examples(*lines))(common_options(run))
 
