@@ -300,7 +300,9 @@ def test_typed_fields_survive_an_outage(s3_server: RunningStore, monkeypatch: py
     request = asker.ask(int)
     with (
         fault_proxy(s3_server.port) as proxy,
-        terminal_command("answer", request.request_id, store=store, **proxy.environment(s3_server)) as person,
+        terminal_command(
+            "answer", request.request_id, store=store, standard_output=None, **proxy.environment(s3_server)
+        ) as person,
     ):
         person.answer("Your answer:", "7")
         person.answer("Comment:", "")

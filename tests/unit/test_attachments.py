@@ -27,7 +27,7 @@ from flyte.io import File
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from PIL import Image as Pillow
-from pydantic import BaseModel
+from pydantic import BaseModel, SecretStr
 
 from flyteplugins.hitl import show
 from flyteplugins.hitl._content import store_attachments
@@ -731,6 +731,9 @@ class TestWhatPeopleSend:
         (tmp_path / "a.json").write_text("[" + "[[[]]]," * 500_000 + "0]")
 
         assert "values" in draft_error(show.Json(tmp_path / "a.json"))
+
+    def test_a_diff_says_that_it_cannot_compare_secrets(self) -> None:
+        assert draft(show.Diff({"key": SecretStr("a")}, {"key": SecretStr("b")})).details["has_secrets"]
 
     def test_a_diff_says_that_a_long_line_is_cut(self) -> None:
         assert draft(show.Diff("a" * 3_000, "a" * 3_000 + "b")).details["is_cut"]

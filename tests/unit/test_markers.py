@@ -122,8 +122,11 @@ async def test_markers_that_could_not_be_written_are_written_later(local_store: 
         block(local_store, folder)
     request = await create_request(service, question(name="late"))
     await service.store.delete("open")
-    while await open_names(service) != ["late"]:
+    for _ in range(600):
+        if names := await open_names(service):
+            break
         await asyncio.sleep(0.1)
+    assert names == ["late"]
 
     await answer_request(service, request)
     await service.store.delete("closed")

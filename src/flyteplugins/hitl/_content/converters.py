@@ -216,6 +216,8 @@ _CONTEXT_LINES = 3
 _MAX_MARKED = 500
 """Changed words are only marked in lines up to this length."""
 _MAX_WORD_PAIRS = 10_000  # Pairs of equal words in two lines. With more, comparing them can take a second.
+_MAX_LINE_PAIRS = 50_000  # The same for lines. With more, the comparison ignores the most common ones.
+_MASK = '"**********"'  # How pydantic writes every secret.
 _MAX_LINE = 2_000
 _WORDS = re.compile(r"\w+|\s+|[^\w\s]")
 
@@ -239,6 +241,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
     shown_rows = rows_that_fit(rows[:MAX_DIFF_ROWS])
+    has_secrets = not is_text and not rows and any(_MASK in line for line in old)
     return Draft(
         kind="diff",
         files=tuple(files),
@@ -249,6 +252,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
             "is_same": not rows and not is_too_long,
             "is_too_long": is_too_long,
             "is_cut": len(shown_rows) < len(rows) or any(len(line) > _MAX_LINE for line in {*old} ^ {*new}),
+            **({"has_secrets": True} if has_secrets else {}),
         },
     )
 
@@ -270,7 +274,8 @@ def _lines_source(value: Any, workspace: Workspace) -> Source:
 
 def _diff_rows(old: Sequence[str], new: Sequence[str]) -> Iterator[dict[str, Any]]:
     end = 0
-    matcher = SequenceMatcher(None, old, new, autojunk=len(old) + len(new) > 2_000)
+    is_costly = len(old) + len(new) > 2_000 or _equal_pairs(old, new) > _MAX_LINE_PAIRS
+    matcher = SequenceMatcher(None, old, new, autojunk=is_costly)
     for group in matcher.get_grouped_opcodes(_CONTEXT_LINES):
         start = group[0][1]
         if start > end:
@@ -280,6 +285,11 @@ def _diff_rows(old: Sequence[str], new: Sequence[str]) -> Iterator[dict[str, Any
         end = group[-1][2]
     if 0 < end < len(old):
         yield {"kind": "gap", "lines": len(old) - end}
+
+
+def _equal_pairs(old: Sequence[str], new: Sequence[str]) -> int:
+    counts = Counter(new)
+    return sum(counts[each] for each in old)
 
 
 def _block(kind: str, old: Sequence[str], new: Sequence[str], first: int, new_first: int) -> Iterator[dict[str, Any]]:
@@ -300,9 +310,8 @@ def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]] | N
     if max(len(old), len(new)) > _MAX_MARKED:
         return None
     words, new_words = _WORDS.findall(old), _WORDS.findall(new)
-    counts = Counter(new_words)
     matcher = SequenceMatcher(None, words, new_words, autojunk=False)
-    if sum(counts[word] for word in words) > _MAX_WORD_PAIRS or matcher.ratio() < 0.4:
+    if _equal_pairs(words, new_words) > _MAX_WORD_PAIRS or matcher.ratio() < 0.4:
         return None
     steps = matcher.get_opcodes()
     left = [["".join(words[start:end]), kind != "equal"] for kind, start, end, _, _ in steps if start < end]
