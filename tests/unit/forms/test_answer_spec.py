@@ -7,15 +7,18 @@ import re
 import sys
 import typing
 from dataclasses import dataclass
+from datetime import date
 from decimal import Decimal
 from typing import Annotated, Any, Literal, Optional
 
 import pytest
-from pydantic import BaseModel, Field, JsonValue, SecretStr, computed_field, field_validator
+import typing_extensions
+from pydantic import BaseModel, ConfigDict, Field, JsonValue, SecretStr, computed_field, field_validator, with_config
 
 from flyteplugins.hitl._core import types
 from flyteplugins.hitl._core.types import register
 from flyteplugins.hitl._forms.answer_spec import spec_for
+from flyteplugins.hitl._forms.python_values import infer_type
 from flyteplugins.hitl._forms.validation import InvalidValue
 from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
 from tests.support.shapes import Colour, Invoice, Item, Login, Rank
@@ -234,6 +237,48 @@ class TestRegisteredType:
     def test_invalid_arguments(self, arguments: Any) -> None:
         with pytest.raises(InvalidParameter, match=r"`register` takes a class|must be functions"):
             register(arguments.pop("python_type"), shown_as=str, **arguments)
+
+
+@with_config(ConfigDict(str_max_length=3))
+class Payment(typing_extensions.TypedDict):
+    payee: str
+    amount: int
+
+    @field_validator("amount")  # type: ignore[misc]
+    @classmethod
+    def _is_small(cls, amount: int) -> int:
+        assert amount <= 100, "Too much"
+        return amount
+
+
+class Refund(Payment):
+    pass
+
+
+@pytest.mark.parametrize("data_type", [Payment, Refund])
+def test_typed_dicts_keep_their_config_and_validators(data_type: Any) -> None:
+    form = AnswerForm(data_type)
+
+    assert form.get({"payee": "Ana", "amount": 100}) == {"payee": "Ana", "amount": 100}
+    assert list(form.errors({"payee": "Mallory", "amount": 1})) == ["payee"]
+    assert form.answer.needs_workflow
+    with pytest.raises(InvalidValue, match="Too much"):
+        form.get({"payee": "Ana", "amount": 101})
+
+
+@pytest.mark.parametrize("marker", [typing_extensions.NotRequired, typing_extensions.Required])
+def test_a_marked_member_can_be_a_typed_dict(marker: Any) -> None:
+    typed_dict: Any = typing_extensions.TypedDict
+    value = {"paid": [{"payee": "Ana", "amount": 1}]}
+
+    assert AnswerForm(typed_dict("Order", {"paid": marker[list[Payment]]})).get(value) == value
+
+
+def test_only_some_rows_may_have_a_nested_dict() -> None:
+    rows = [{"id": 1, "paid": {"on": date(2026, 1, 1), "sum": 3}}, {"id": 2}]
+    answer = spec(infer_type(rows)).with_initial(rows)
+
+    assert answer.from_json(answer.initial.json) == rows
 
 
 class Twig(typing.TypedDict):

@@ -706,7 +706,9 @@ def map_arguments(annotation: Any, convert: Callable[[Any], Any]) -> Any:
         return annotation
     if origin is Annotated:
         return Annotated[shown]
-    return Union[shown] if origin in (Union, UnionType) else origin[shown]  # noqa: UP007
+    if origin in (Union, UnionType):
+        return Union[shown]  # noqa: UP007
+    return origin[shown[0] if len(shown) == 1 else shown]  # `NotRequired` and its relatives reject tuples.
 
 
 _CONVERTED = "flyteplugins.hitl"
@@ -731,5 +733,9 @@ def _as_known_typed_dict(typed_dict: Any, within: frozenset[Any]) -> Any:
         if name not in typed_dict.__required_keys__ and marker not in (Required, NotRequired):
             members[name] = NotRequired[members[name]]
     made = TypedDict(typed_dict.__name__, members)  # type: ignore[misc]
+    # Pydantic looks for validators and its config in the class and in its bases.
+    for name, attribute in vars(typed_dict).items():
+        if name == "__orig_bases__" or name not in vars(made):
+            setattr(made, name, attribute)
     made.__module__, made.__doc__ = _CONVERTED, typed_dict.__doc__
     return made
