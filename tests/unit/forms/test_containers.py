@@ -97,6 +97,18 @@ class TestObject:
         assert answer.get({"known": 1, "more": [1, {"a": None}]}).more == [1, {"a": None}]
         assert "half of a surrogate pair" in answer.errors({"known": 1, "more": "\ud800"})["more"]
 
+    def test_an_untouched_form_keeps_the_extra_members_of_a_dict(self) -> None:
+        rows = [{"known": 1, "id": 7}, {"known": 2}]
+        answer: Any = AnswerForm(list[Open]).answer.with_initial(rows)
+        sent = answer.form().parse_form(answer.form().fill(answer.initial.json))
+
+        assert [row.model_dump() for row in answer.from_json(sent)] == rows
+        assert answer.changes(sent) == ()
+
+    @pytest.mark.parametrize("extras", ['{"known": "unchecked"}', "[1]", "{"])
+    def test_extra_members_in_a_form_are_checked(self, extras: str) -> None:
+        assert list(AnswerForm(Open).form_errors({"value.known": "1", "value.~extras": extras})) == ["~extras"]
+
 
 def test_tuples_have_a_field_for_each_value() -> None:
     answer = AnswerForm(Point)

@@ -59,6 +59,9 @@ _KEY, _VALUE = "key", "value"
 _ROW = re.compile(r"[a-z0-9]{1,11}")
 """The name of a row. It must be short, because each of its fields repeats it."""
 
+_EXTRAS = "~extras"
+"""The field for the members that an object's type doesn't name. Real names can't clash, because `~` is escaped."""
+
 _CONTAINER = re.compile(r"\s*[\[{]")
 
 _UNNAMED = "unnamed"
@@ -188,6 +191,12 @@ class ObjectType(CompoundType):
                         continue
                     at = nested_name(at, GIVEN)
                 value[member] = child.parse_form(entries, at)
+        if self._shows_extras and (entries.one(at := f"{name}.{_EXTRAS}") or "").strip():
+            with problems.at(_EXTRAS):
+                extras = members_of(self._all_extras.parse_form(entries, at))
+                if taken := extras.keys() & {*self.members, *self._taken}:
+                    raise InvalidValue(f"The name {quoted(min(taken))} is taken. Use another one.")
+                value |= extras
         problems.raise_any()
         return value
 
@@ -209,9 +218,8 @@ class ObjectType(CompoundType):
             elif "default" in child.node:
                 parsed[name] = child.node["default"]
         count_values(sum(size for name, size in self._default_sizes.items() if name not in content))
-        taken = () if self.node.is_initial else self.node.get("propertyNames", {}).get("not", {}).get("enum", ())
         for name in (each for each in content if each not in self.members):
-            if self.node.get("additionalProperties") in (False, None) or name in taken:
+            if self.node.get("additionalProperties") in (False, None) or name in self._taken:
                 problems.add(f"There is no such field. Use {self._names}.", (name,))
                 continue
             with problems.at(name):
@@ -233,6 +241,8 @@ class ObjectType(CompoundType):
                 yield from child.blank(at)
             elif not child.is_blank(content[member]):
                 yield from child.entries(content[member], at)
+        if self._shows_extras and (extras := {key: part for key, part in content.items() if key not in self.members}):
+            yield from self._all_extras.entries(extras, f"{name}.{_EXTRAS}")
 
     def blank(self, name: str) -> Iterator[Pair]:
         yield from self.entries(self.node.get("default"), name)
@@ -242,6 +252,9 @@ class ObjectType(CompoundType):
         for name, child in self.shown_members.items():
             at = context.inside(name, (*context.path, name), child.node.label)
             members.append(optional_field(child, at) if self._is_optional(name) else child.field(at))
+        if self._shows_extras and context.entries.one(name := f"{context.name}.{_EXTRAS}") is not None:
+            at = replace(context, name=name, path=(*context.path, _EXTRAS), label="Other fields", is_required=False)
+            members.append(self._all_extras.field(at))
         return self.build_field(context, kind="object", members=tuple(members))
 
     def format(self, value: JsonValue) -> FormattedValue:
@@ -270,6 +283,20 @@ class ObjectType(CompoundType):
     @cached_property
     def _extra(self) -> FieldType:
         return self.child(self.node.get("additionalProperties"))
+
+    @cached_property
+    def _all_extras(self) -> FieldType:
+        return self.child({"type": "object"})
+
+    @property
+    def _shows_extras(self) -> bool:
+        """Whether extra members may be any JSON. Without a field for them, an untouched form would remove them."""
+        return self.node.get("additionalProperties") in (True, {})
+
+    @property
+    def _taken(self) -> Sequence[str]:
+        """The names of hidden members, which extra ones can't have."""
+        return () if self.node.is_initial else self.node.get("propertyNames", {}).get("not", {}).get("enum", ())
 
     @property
     def _names(self) -> str:
