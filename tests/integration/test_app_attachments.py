@@ -24,6 +24,22 @@ def asked(site: Site, *things: Any) -> Question:
     return site.ask(show=list(things))
 
 
+@pytest.mark.parametrize("wrap", [show.Text, show.Markdown, lambda text: show.Diff("", text), lambda text: {"a": text}])
+@pytest.mark.parametrize(
+    ("text", "is_misleading"),
+    [
+        ("pay \u2067\u2066999\u2069\u206610\u2069\u2069", True),
+        ("mv \u200f2\u200f \u200f1", True),
+        ("Thanks\U000e0041", True),
+        ("10\xa0€\t\U0001f469\u200d\U0001f4bb \u2764\ufe0f \u05e9\u05dc\r\n", False),
+    ],
+)
+def test_pages_warn_about_invisible_characters(site: Site, wrap: Any, text: str, is_misleading: bool) -> None:
+    page = httpx.get(asked(site, wrap(text)).form_url).text
+
+    assert ("invisible characters" in page) is is_misleading
+
+
 def forged(site: Site, content: bytes, kind: str = "", **file: str) -> Question:
     """Asks with an attachment, and changes its record as another program might."""
     link = site.ask(show=[content])

@@ -85,8 +85,10 @@ def reveal_misleading(text: str) -> str:
 
 def invisible_characters(text: str) -> set[str]:
     """Finds characters that readers can't see, except line breaks, tabs, and joiners in emoji and other scripts."""
-    rest = re.sub(rf"\r?\n|\t|(?<=[^\0-\x7f\ufe0f{_JOINERS}])\ufe0f?[{_JOINERS}]?", "", text)
-    return {each for each in set(rest) if not each.isprintable() or re.match(_BLANK, each)}
+    found = {each for each in set(text) - {"\n", "\t"} if not each.isprintable() or re.match(_BLANK, each)}
+    if found.isdisjoint(f"\r\ufe0f{_JOINERS}"):
+        return found
+    return found & set(re.sub(rf"\r\n|(?<=[^\0-\x7f\ufe0f{_JOINERS}])(?:\ufe0f[{_JOINERS}]?|[{_JOINERS}])", "", text))
 
 
 def flush_stderr() -> None:

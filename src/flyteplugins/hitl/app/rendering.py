@@ -7,6 +7,7 @@ import json
 import re
 import secrets
 import time
+import unicodedata
 from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
@@ -30,7 +31,7 @@ from .._forms.field_type import FormField
 from .._forms.files import format_size
 from .._forms.form import Form
 from .._forms.validation import label_from_name
-from .._text import reveal_misleading, truncate
+from .._text import invisible_characters, reveal_misleading, truncate
 from ..errors import BodyTooLarge
 from .state import proof_key_of_app, state_of
 
@@ -90,6 +91,16 @@ def _with_visible_ends(text: str) -> str:
     return re.sub(r"^\s+|\s+$", lambda spaces: "␣" * len(spaces[0]), text)
 
 
+def _with_warning(html: Markup) -> Markup:
+    """Adds a warning to a part of a page if it has characters that hide or reorder text. Odd spaces don't."""
+    found = sorted(each for each in invisible_characters(html) if unicodedata.category(each) != "Zs")
+    if not found:
+        return html
+    warning = "The text below contains invisible characters ({}), so it may not be what it seems."
+    codes = ", ".join(f"U+{ord(each):04X}" for each in found[:5])
+    return Markup('<p class="notice notice-info">{}</p>\n{}').format(warning.format(codes), html)
+
+
 def rounded(text: str) -> str:
     """Rounds long numbers in tables: to six decimal places, or to six significant digits below one."""
     if not re.search(r"\.[0-9]{7}", text) or text.endswith("…"):
@@ -138,6 +149,7 @@ _environment.filters.update(
     reveal=reveal_misleading,
     shorten=truncate,
     visible_ends=_with_visible_ends,
+    with_warning=_with_warning,
     rounded=rounded,
     bytes=format_size,
     template=_template_of,
