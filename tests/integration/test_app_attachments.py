@@ -28,7 +28,7 @@ def asked(site: Site, *things: Any) -> Question:
 @pytest.mark.parametrize(
     ("text", "is_misleading"),
     [
-        ("pay \u2067\u2066999\u2069\u206610\u2069\u2069", True),
+        ("pay 10\u200b999", True),
         ("mv \u200f2\u200f \u200f1", True),
         ("Thanks\U000e0041", True),
         ("10\xa0€\t\U0001f469\u200d\U0001f4bb \u2764\ufe0f \u05e9\u05dc\r\n", False),

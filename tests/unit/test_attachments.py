@@ -727,6 +727,16 @@ class TestWhatPeopleSend:
     def test_text_shows_a_carriage_return_that_looks_like_a_line_break(self) -> None:
         assert draft(show.Text("-- a\rWHERE b\r\n")).preview == b"-- a<U+000D>WHERE b\r\n"
 
+    @pytest.mark.parametrize("character", ["\u202a", "\u202b", "\u2066", "\u2067", "\u2068"])
+    def test_characters_that_reorder_words_are_shown(self, character: str) -> None:
+        for shown in (show.Text(f"a{character}b"), show.Diff("", f"a{character}b")):
+            assert f"U+{ord(character):04X}".encode() in draft(shown).preview
+
+    def test_source_code_with_an_image_in_it_is_text(self, tmp_path: Path) -> None:
+        (tmp_path / "Icon.vue").write_text("<!-- An icon --><template><svg ></svg></template>")
+
+        assert draft(tmp_path / "Icon.vue").kind == "text"
+
     def test_json_with_too_many_values_is_not_parsed(self, tmp_path: Path) -> None:
         (tmp_path / "a.json").write_text("[" + "[[[]]]," * 500_000 + "0]")
 

@@ -96,6 +96,7 @@ PAYLOADS = [
 ]
 
 RELATIVE_LINKS = [
+    "[x](&nbsp;https://../../inbox)",
     "[x](/submit)",
     "[x](../form/other?token=y)",
     "[x](form)",

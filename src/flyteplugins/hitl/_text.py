@@ -17,7 +17,7 @@ _JOINERS = "\u200c\u200d"
 _BLANK = r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]"
 """Fillers and variation selectors, which Python considers printable."""
 
-_MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028\u2029\u202d\u202e]")
+_MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028-\u202e\u2066-\u2069]")
 
 _PLAIN = str.maketrans({"“": '"', "”": '"', "’": "'", "…": "...", "–": "-"})
 """ASCII replacements for the punctuation in our messages."""
@@ -79,7 +79,7 @@ def _clean_character(character: str) -> str:
 
 
 def reveal_misleading(text: str) -> str:
-    """Spells out characters that reverse text, or look like a line break but don't end a comment in a shell or SQL."""
+    """Spells out characters that reorder text, or look like a line break but don't end a comment in a shell or SQL."""
     return _MISLEADING.sub(lambda found: f"<U+{ord(found[0]):04X}>", text)
 
 

@@ -388,6 +388,8 @@ def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
     is_markdown = source.media_type == TEXT and source.suffix in (".md", ".markdown")
     if (source.media_type == SVG or is_markdown) and _is_upload(value):
         return Text  # Both formats can hide parts of a file from the person who checks it.
+    if source.media_type == SVG and source.suffix not in (".svg", ""):
+        return Text  # Source code may have an image in it.
     for prefix, kind in (("image/", Image), ("audio/", Audio), ("video/", Video), (PDF, Pdf)):
         if source.media_type.startswith(prefix):
             return kind

@@ -64,7 +64,7 @@ def _filter_attribute(image_urls: set[str], tag: str, attribute: str, value: str
     if tag == "img" and attribute == "src":
         return value if value in image_urls else None
     # A relative link would lead into the app, or from a report into Flyte's console.
-    is_relative = not value.strip().lower().startswith(_SCHEMES)
+    is_relative = not value.lower().startswith(_SCHEMES)
     return None if attribute == "href" and is_relative else value
 
 
