@@ -215,6 +215,7 @@ MAX_DIFF_ROWS = 1_000
 _CONTEXT_LINES = 3
 _MAX_MARKED = 500
 """Changed words are only marked in lines up to this length."""
+_MANY_WORD_PAIRS = 500
 _MAX_WORD_PAIRS = 10_000  # Pairs of equal words in two lines. With more, comparing them can take a second.
 _MAX_LINE_PAIRS = 50_000  # The same for lines. With more, the comparison ignores the most common ones.
 _MASK = '"**********"'  # How pydantic writes every secret.
@@ -310,8 +311,11 @@ def _mark_changes(old: str, new: str) -> tuple[list[Segment], list[Segment]] | N
     if max(len(old), len(new)) > _MAX_MARKED:
         return None
     words, new_words = _WORDS.findall(old), _WORDS.findall(new)
-    matcher = SequenceMatcher(None, words, new_words, autojunk=False)
-    if _equal_pairs(words, new_words) > _MAX_WORD_PAIRS or matcher.ratio() < 0.4:
+    pairs = _equal_pairs(words, new_words)
+    # Matching only separators is slow, such as the commas of two rows whose numbers all differ.
+    is_junk = (lambda word: not word[0].isalnum()) if pairs > _MANY_WORD_PAIRS else None
+    matcher = SequenceMatcher(is_junk, words, new_words, autojunk=False)
+    if pairs > _MAX_WORD_PAIRS or matcher.ratio() < 0.4:
         return None
     steps = matcher.get_opcodes()
     left = [["".join(words[start:end]), kind != "equal"] for kind, start, end, _, _ in steps if start < end]
