@@ -127,7 +127,8 @@ def test_a_program_that_keeps_the_connection_until_a_restart_gets_no_token(app: 
         app.open(page, question)
         page.locator("#value").fill("for the app alone")
         app.stop()
-        listener = socket.create_server(("127.0.0.1", app.port))
+        # Without `reuse_port`, the app would notice the connection on Linux, and use another port.
+        listener = socket.create_server(("127.0.0.1", app.port), reuse_port=True)
         threading.Thread(target=keep_one_connection, args=(listener,), daemon=True).start()
         while not calls:
             page.evaluate("connection.recheck()")

@@ -85,6 +85,34 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
         assert app.port != port
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets another user bind the same address.")
+def test_a_script_avoids_a_port_that_another_program_has_bound_without_listening(tmp_path: Path) -> None:
+    with local_app(str(tmp_path)) as app, socket.socket() as stranger:
+        app.stop()
+        port = app.port
+        stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        stranger.bind((ports.LOOPBACK, port))
+        app.restart()
+        assert app.port != port
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="On Linux, such a socket can connect from 127.0.0.1.")
+def test_nobody_else_can_bind_the_port_of_a_script_on_a_broadcast_address(tmp_path: Path) -> None:
+    with local_app(str(tmp_path)) as app, socket.socket() as stranger:
+        stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        with pytest.raises(OSError, match=r"in use|assign"):
+            stranger.bind(("127.255.255.255", app.port))
+
+
+def test_a_script_gets_its_port_again_while_its_old_connections_are_closing(tmp_path: Path) -> None:
+    with local_app(str(tmp_path)) as app, httpx.Client() as browser:
+        port = app.port
+        browser.get(app.link(app.ask()).url)
+        app.stop()
+        app.restart()
+        assert app.port == port
+
+
 def test_a_script_keeps_its_port_while_a_page_loads_its_scripts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -21,14 +21,15 @@ _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMIL
 
 
 def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
-    """Listens on a port on which no other user can get a browser's requests. Also returns what reserves it for IPv6."""
+    """Listens on a port on which no other user can get a browser's requests. Also returns its reservations."""
     # Other users can take all ports that the system would offer first.
     for wanted in (preferred, None, *secrets.SystemRandom().sample(range(10_000, 65_536), 1000)):
         with ExitStack() as unsafe:
             listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
             port = listener.getsockname()[1]
+            is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
             # Another user may have had the port since the last run, and browsers would reuse those connections.
-            if (port != preferred or not _has_foreign_sockets(port)) and _reserve_ipv6(port, reserved):
+            if is_reserved and (port != preferred or not _has_foreign_sockets(port)):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
@@ -40,8 +41,38 @@ def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
         listener, reserved = on_error.enter_context(bind(host, port)), on_error.enter_context(ExitStack())
         if host == "0.0.0.0" and not _reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
             raise OSError("another program has this port on [::1], where browsers look for `localhost` first")
+        # Only on the loopback address, so that connections to other machines can't delay a restart.
+        if host in ("0.0.0.0", "::") and not _reserve_ipv4(listener, reserved, LOOPBACK):  # noqa: S104
+            raise OSError("another program has this port, or had it in the last minute")
         on_error.pop_all()
         return listener, reserved
+
+
+def _reserve_ipv4(listener: socket.socket, reserved: ExitStack, host: str = "") -> bool:
+    """Keeps others from binding a listener's port, by default on all addresses. `False` if someone already has.
+
+    Linux allows that, and doesn't list such a socket. Its owner could take a browser's connection by connecting to it.
+    """
+    if sys.platform != "linux" or _bind_next_to(listener, reserved, host):
+        return True
+    # In sandboxes that imitate Linux, this may fail for every port.
+    with socket.socket() as unshared, ExitStack() as trial:
+        unshared.bind((LOOPBACK, 0))
+        unshared.listen()
+        return not _bind_next_to(unshared, trial, LOOPBACK)
+
+
+def _bind_next_to(listener: socket.socket, reserved: ExitStack, host: str) -> bool:
+    # Unlike `SO_REUSEADDR`, this option only shares a port with the same user. Connections inherit it, so the closed
+    # ones of an earlier run don't count.
+    second = reserved.enter_context(socket.socket())
+    try:
+        for each in (listener, second):
+            each.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        second.bind((host, listener.getsockname()[1]))
+    except OSError:
+        return False
+    return True
 
 
 def _reserve_ipv6(port: int, reserved: ExitStack) -> bool:

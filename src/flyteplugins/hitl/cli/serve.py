@@ -44,7 +44,10 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
             if not ports.is_own_port(port):
                 listener.close()
                 reserved.close()
-                raise HitlError(f"Port {port} may belong to another user, who could read your links. Use another one.")
+                raise HitlError(
+                    f"Port {port} may belong to another user, who could read your links. If you just stopped a program "
+                    "on it, wait a minute. Otherwise, use another --port."
+                )
             server.logger.warning("Port %d is in use, so the app listens on port %d.", port, actual_port)
 
         def print_address() -> None:
