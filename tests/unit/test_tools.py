@@ -379,13 +379,15 @@ def test_an_edit_that_makes_the_rule_fail_can_be_corrected(caplog: pytest.LogCap
 
 def test_an_edit_that_makes_show_fail_can_be_corrected_after_a_restart(attempt: Attempt) -> None:
     bank = Bank(show=lambda account, **_: {"A": "A good customer."}[account])
-    with answers({"refund": in_turn(edited(account="typo"), edited(account="A"))}):
+    with answers({"refund": in_turn(edited(account="typo"), edited(account="A"))}) as asked:
         bank.is_down = True
         with attempt(), pytest.raises(ConnectionError):
             bank.refund("A", 1)
         bank.is_down = False
         with attempt():
             assert bank.refund("A", 1) == "Refund 2"
+
+    assert ["no preview" in each.prompt for each in asked] == [False, True]
 
 
 def test_an_edit_cannot_change_the_key_of_a_call() -> None:

@@ -200,7 +200,7 @@ class ToolCall:
         edits: dict[str, Any] = {}
         if decided_by == "person":
             self._needs_person = True
-            event = await self._ask_with_fallback(number, earlier)
+            event = await self._ask(number, earlier)
             request_id, self._was_asked = event.request_id, True
             decided_by, edits = await self._wait(event)
         now = to_stable_json(self._arguments)
@@ -233,18 +233,7 @@ class ToolCall:
         await self._create(f"{self._id}/asked", Record(nonce=new_nonce()))
         return "person"
 
-    async def _ask_with_fallback(self, number: int, earlier: CallStart | None) -> Event[Any]:
-        """If `show=` fails on a person's earlier edit, asks without it. Otherwise, nobody could correct the edit."""
-        show_option = self._tool.event_options["show"]
-        try:
-            return await self._ask(number, earlier, show_option)
-        except Exception as error:
-            if earlier is None or not earlier.edits or not callable(show_option) or isinstance(error, StoreError):
-                raise
-            logger.exception("The `show=` function of “%s” failed on edited arguments.", self._tool.name)
-            return await self._ask(number, earlier, None)
-
-    async def _ask(self, number: int, earlier: CallStart | None, show_option: Any) -> Event[Any]:
+    async def _ask(self, number: int, earlier: CallStart | None) -> Event[Any]:
         tool = self._tool
         spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
         if earlier is not None and earlier.edits:
@@ -256,9 +245,13 @@ class ToolCall:
         self._spec = spec
         initial: Any = spec.initial and spec.initial.json
         options = dict(tool.event_options)
-        shown = await self._apply(show_option) if callable(show_option) else show_option
+        shown, prompt = options["show"], _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt
+        if callable(shown) and earlier is not None and earlier.edits:
+            # The edit that made the tool fail could make this function fail, too. Then nobody could correct it.
+            shown, prompt = None, f"{prompt}\n\nA person edited this call before, so it has no preview."
+        elif callable(shown):
+            shown = await self._apply(shown)
         attachments = [] if shown is None else list(shown) if isinstance(shown, (list, tuple)) else [shown]
-        prompt = _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt
         for name, value in to_stable_json(self._arguments).items():
             if invisible := await in_daemon_thread(invisible_characters, " ".join(strings_in(value))):
                 codes = ", ".join(f"U+{ord(each):04X}" for each in sorted(invisible)[:5])
