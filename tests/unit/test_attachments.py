@@ -730,7 +730,7 @@ class TestWhatPeopleSend:
     @pytest.mark.parametrize("character", ["\u202a", "\u202b", "\u2066", "\u2067", "\u2068"])
     def test_characters_that_reorder_words_are_shown(self, character: str) -> None:
         for shown in (show.Text(f"a{character}b"), show.Diff("", f"a{character}b")):
-            assert f"U+{ord(character):04X}".encode() in draft(shown).preview
+            assert f"U+{ord(character):04X}".encode() in (draft(shown).preview or b"")
 
     def test_source_code_with_an_image_in_it_is_text(self, tmp_path: Path) -> None:
         (tmp_path / "Icon.vue").write_text("<!-- An icon --><template><svg ></svg></template>")
@@ -744,6 +744,17 @@ class TestWhatPeopleSend:
 
     def test_a_diff_says_that_it_cannot_compare_secrets(self) -> None:
         assert draft(show.Diff({"key": SecretStr("a")}, {"key": SecretStr("b")})).details["has_secrets"]
+
+    def test_long_rows_with_only_commas_in_common_are_not_compared_word_by_word(self) -> None:
+        before, after = (",".join(map(str, range(start, start + 90))) for start in (100, 200))
+        (row,) = preview_json(draft(show.Diff(before, after)))
+
+        assert row["after"][1] == [[after, False]]
+
+    def test_polars_columns_that_it_cannot_write_as_csv(self) -> None:
+        frame = pl.DataFrame({"took": [timedelta(seconds=90)], "raw": [b"a"]})
+
+        assert preview_json(draft(frame))["rows"] == [["0:01:30", "b'a'"]]
 
     def test_a_diff_says_that_a_long_line_is_cut(self) -> None:
         assert draft(show.Diff("a" * 3_000, "a" * 3_000 + "b")).details["is_cut"]

@@ -143,8 +143,9 @@ def _polars_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
         writer.writerow(frame.columns)
         writer.writerows(frame.iter_rows())
 
-    # Polars can't write lists and structs as CSV.
-    source = _write_csv(write_rows if any(dtype.is_nested() for dtype in frame.dtypes) else frame.write_csv, workspace)
+    # Polars can't write these as CSV.
+    is_special = any(dtype.is_nested() or str(dtype).startswith(("Duration", "Binary")) for dtype in frame.dtypes)
+    source = _write_csv(write_rows if is_special else frame.write_csv, workspace)
     are_numbers = [bool(dtype.is_numeric()) for dtype in frame.dtypes]
     first = _as_text(frame.head(limit).iter_rows(), frame.dtypes)
     return Rows(frame.columns, are_numbers, first, len(frame), source)

@@ -241,7 +241,8 @@ class ObjectType(CompoundType):
                 yield from child.blank(at)
             elif not child.is_blank(content[member]):
                 yield from child.entries(content[member], at)
-        if self._shows_extras and (extras := {key: part for key, part in content.items() if key not in self.members}):
+        extras: JsonValue = {key: part for key, part in members_of(value).items() if key not in self.members}
+        if extras and self._shows_extras:
             yield from self._all_extras.entries(extras, f"{name}.{_EXTRAS}")
 
     def blank(self, name: str) -> Iterator[Pair]:
