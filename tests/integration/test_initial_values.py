@@ -609,6 +609,15 @@ def test_a_key_keeps_the_characters_that_a_browser_replaces() -> None:
     assert event.wait() == {"a\r\nb": 1, "c\0": 3}
 
 
+@pytest.mark.parametrize("parameter", ["initial", "on_timeout"])
+def test_a_secret_that_the_type_does_not_declare_is_never_stored(parameter: str) -> None:
+    options: dict[str, Any] = {parameter: {"servers": [{"host": "a", "key": SecretStr("hunter2")}]}}
+    with pytest.raises(ValueError, match="a secret") as raised:
+        hitl.new_event("settings", dict[str, Any], **options)
+
+    assert "hunter2" not in str(raised.value)
+
+
 def test_an_edit_keeps_optional_secrets_and_hidden_fields() -> None:
     value = Connection(host="a", key=SecretStr("hunter2"), region="eu")
 

@@ -162,11 +162,16 @@ class PydanticSpec(AnswerSpec[T]):
             return self
         untouched = form.transform(kept, {"str": as_in_a_text_area, "file": _reject_file})
         without_secrets = form.transform(untouched, {"secret": lambda secret: ""})
+        if self._editor.exposes_a_secret(original, without_secrets):
+            raise InvalidParameter(
+                "`initial` has a secret where the type allows plain values, so the form would show it. Declare that "
+                "part as `SecretStr`, or leave it out."
+            )
         return replace(answer, initial=ProvidedValue(value=original, json=without_secrets, untouched=untouched))
 
     def with_fallback(self, value: object) -> Self:
         answer, original, kept = self._prepare_value(value, "on_timeout")
-        if answer.form().mask_secrets(kept) != kept:
+        if answer.form().mask_secrets(kept) != kept or self._editor.exposes_a_secret(original, kept):
             raise InvalidParameter(
                 "`on_timeout` contains a secret, which would be stored in the clear. Leave `on_timeout` out, and catch "
                 "the TimeoutError."

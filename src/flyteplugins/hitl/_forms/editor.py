@@ -163,6 +163,21 @@ class ValueEditor:
         self.to_json(value, collect)
         return found
 
+    def exposes_a_secret(self, value: Any, shown: JsonValue) -> bool:
+        """Whether the JSON for a form has a secret of the value, because the type doesn't declare it as one."""
+
+        def mark(part: Any) -> Any:
+            return HIDDEN if _is_secret(part) else None if isinstance(part, float) else part
+
+        def is_exposed(marked: Any, part: Any) -> bool:
+            if isinstance(marked, dict) and isinstance(part, dict):
+                return any(is_exposed(each, part.get(name)) for name, each in marked.items())
+            if isinstance(marked, list) and isinstance(part, list):
+                return any(map(is_exposed, marked, part))
+            return marked == HIDDEN and part not in ("", None, HIDDEN)
+
+        return is_exposed(self.to_json(value, mark), shown)
+
     def copy(self, value: Any) -> Any:
         """Copies a value, with Python's numbers and lists in place of NumPy's.
 
