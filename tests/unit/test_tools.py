@@ -84,6 +84,18 @@ def test_edits_are_validated_and_reported_to_the_model() -> None:
     assert [error.field for error in asked[0].errors] == ["value.arguments.amount"] * 2
 
 
+def test_an_argument_is_read_only_if_its_limits_are_unknown() -> None:
+    limit = 100
+
+    @hitl.requires_approval
+    def refund(amount: Annotated[int, Field(le=limit)]) -> int:
+        return amount
+
+    with answers({"refund": in_turn(rejected(edited(amount=1_000_000)), True)}) as asked:
+        assert refund(5) == 5
+    assert asked[0].show == ("Amount (read-only)",)
+
+
 def test_an_argument_that_only_its_schema_can_serialize() -> None:
     @hitl.requires_approval
     def schedule(zone: ZoneInfo | None = None) -> bool:

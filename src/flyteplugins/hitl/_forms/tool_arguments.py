@@ -47,12 +47,17 @@ class Parameters:
     def __init__(self, function: Callable[..., Any]) -> None:
         self.signature = inspect.signature(function)
         self._parameters = self.signature.parameters
-        self._returns = _resolve_hint(self.signature.return_annotation, function)
+        self._returns = _resolve_hint(self.signature.return_annotation, function) or Any
         self._hints: dict[str, Any] = {}
         """Without `*args` and `**kwargs`. An edit of those could replace other arguments."""
+        self._read_only: set[str] = set()
+        """The arguments whose hints can't be evaluated. Edits would escape the limits in them."""
         for name, each in self._parameters.items():
             if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
-                hint = _argument_type(_resolve_hint(each.annotation, function))
+                hint = _resolve_hint(each.annotation, function)
+                if hint is None:
+                    self._read_only.add(name)
+                hint = Any if hint is None else _argument_type(hint)
                 if each.default is None and hint is not Any:
                     hint = Union[hint, None]  # noqa: UP007  # Not every hint supports `|`.
                 self._hints[name] = Annotated[hint, each.default] if isinstance(each.default, FieldInfo) else hint
@@ -104,7 +109,7 @@ class Parameters:
         """Specifies the answer to a call, with a field for each argument that a form can show and send back exactly."""
         fields: dict[str, Any] = {}
         spec = _spec(fields, arguments, remember)
-        for name in filter(self._hints.__contains__, arguments):
+        for name in (each for each in arguments if each in self._hints and each not in self._read_only):
             with contextlib.suppress(Exception):  # The author's types may raise anything.
                 hint = infer_type(arguments[name]) if self._hints[name] is Any else self._hints[name]
                 spec = _spec({**fields, name: hint}, arguments, remember)
@@ -204,12 +209,12 @@ def strings_in(value: Any) -> Iterator[str]:
 
 
 def _resolve_hint(annotation: Any, function: Callable[..., Any]) -> Any:
-    """Evaluates a single type hint, because others may use names that only type checkers import."""
+    """Evaluates a single type hint. Returns `None` if it uses a local name, or one that only type checkers import."""
     holder = SimpleNamespace(__annotations__={"hint": Any if annotation is inspect.Parameter.empty else annotation})
     try:
         return get_type_hints(holder, getattr(inspect.unwrap(function), "__globals__", {}), include_extras=True)["hint"]
     except NameError:
-        return Any
+        return None
 
 
 def _argument_type(hint: Any) -> Any:
