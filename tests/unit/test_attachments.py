@@ -11,7 +11,7 @@ import os
 import re
 import threading
 import tracemalloc
-from datetime import date, datetime, timezone
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 from typing import Any

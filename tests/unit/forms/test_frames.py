@@ -139,6 +139,10 @@ class TestPandas:
         with pytest.raises(InvalidParameter, match="Flatten them"):
             table_of(frame)
 
+    def test_rejects_another_byte_order_before_anyone_edits(self) -> None:
+        with pytest.raises(InvalidParameter, match="byte order"):
+            table_of(pd.DataFrame({"a": np.array([1], dtype=np.dtype("i4").newbyteorder())}))
+
     def test_rows_cannot_be_added_if_they_would_need_a_label(self) -> None:
         for index in (["x"], pd.date_range("2026-01-01", periods=1), pd.Index([2**63 - 5])):
             table = table_of(pd.DataFrame({"a": [1]}, index=index))

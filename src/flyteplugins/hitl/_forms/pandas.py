@@ -29,6 +29,11 @@ def table(frame: pd.DataFrame) -> FrameTable:
             "The data frame has several levels of column names, which can't be edited as a table. Flatten them: "
             '`frame.columns = ["_".join(map(str, names)) for names in frame.columns]`.'
         )
+    if any(isinstance(dtype, np.dtype) and not dtype.isnative for dtype in frame.dtypes):
+        raise InvalidParameter(
+            "The data frame has a column with another byte order, which pandas can't edit. Convert it: "
+            '`column.astype(column.dtype.newbyteorder("="))`.'
+        )
     index, columns = frame.index, _columns(frame)
     is_counted = isinstance(index, pd.RangeIndex) and index.start == 0 and index.step == 1
     parts = [label if isinstance(index, pd.MultiIndex) else (label,) for label in index]
