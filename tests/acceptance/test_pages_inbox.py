@@ -81,6 +81,18 @@ def test_a_question_opens_if_it_arrives_while_the_inbox_loads(app: LocalApp, pag
     assert "wait=" not in page.url
 
 
+def test_a_question_opens_although_its_page_is_slow(app: LocalApp, page: Page) -> None:
+    page.goto(inbox_url(app) + "&wait=true")
+    held = hold(page, "**/next?*")
+    app.ask(name="deploy")
+    wait_until_held(page, held, 1)
+    page.wait_for_timeout(4500)  # Chromium ignores a repeated navigation for a few seconds.
+
+    assert len(held) == 1
+    held[0].continue_()
+    expect(page).to_have_title("Deploy")
+
+
 def test_a_new_question_is_shown_and_announced(app: LocalApp, page: Page) -> None:
     # A headless browser has no notifications.
     page.add_init_script("""

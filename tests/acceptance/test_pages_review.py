@@ -575,6 +575,22 @@ def test_an_item_that_loads_late_does_not_interrupt_typing(app: LocalApp, page: 
     expect(page.get_by_label("Customer")).to_have_value("Firm and daughters")
 
 
+def test_a_field_keeps_the_focus_if_its_own_item_loads_late(app: LocalApp, page: Page) -> None:
+    app.open(page, app.review(INVOICES[:1], Invoice, initial=INVOICES[:1]))
+    ready(page)
+    page.get_by_label("Customer").fill("Wrong")
+    with page.expect_request_finished(lambda request: "/items?" in request.url):
+        page.get_by_role("button", name="Save and continue").click()
+    held = hold(page, "**/items?*")
+    page.get_by_role("button", name="Undo").click()
+    wait_until_held(page, held, 2)
+    page.get_by_label("Customer").click()
+    held[0].continue_()
+
+    expect(page.get_by_label("Customer")).to_have_value("Firm 0")
+    expect(page.get_by_label("Customer")).to_be_focused()
+
+
 def test_a_second_undo_during_a_stall_is_ignored(app: LocalApp, page: Page) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)

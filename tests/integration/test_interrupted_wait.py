@@ -251,6 +251,52 @@ async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted
     assert paid == [5]
 
 
+async def test_a_retry_runs_a_tool_whose_start_was_interrupted(proxy: FaultProxy) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False, timeout_seconds=0.1)
+    async def pay(amount: int) -> str:
+        paid.append(amount)
+        return "paid"
+
+    proxy.fail(matching("PUT", "/start"), Fault.drop_reply())
+    proxy.fail(matching("PUT", "/start"), Fault.hang(60))
+    paying = asyncio.create_task(pay(5))
+    await until_stored("calls", b"started_at")
+    paying.cancel()
+    await asyncio.wait([paying])
+    proxy.clear()
+
+    assert (await pay(5), paid) == ("paid", [5])
+
+
+async def test_a_question_stays_open_while_the_store_holds_up_the_retry(
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.5)
+    with entered(task_context(tmp_path)):
+        await interrupt("waiting", proxy)
+    proxy.fail(matching("PUT", "/requests/"), Fault.delay(2))
+
+    with entered(task_context(tmp_path)):
+        await hitl.new_event.aio("before", bool)
+        event = await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?")
+
+        assert not stored("responses")
+        await event.cancel.aio()
+
+
+async def test_waiting_in_short_slices_reaches_the_deadline(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("hours", int, validate=lambda hours: True, timeout_seconds=0.1, on_timeout=3)
+    proxy.fail(matching("GET", "/"), Fault.delay(0.1), times=10_000)
+
+    for _ in range(100):
+        with contextlib.suppress(asyncio.TimeoutError):
+            assert await asyncio.wait_for(event.wait.aio(), 0.2) == 3
+            return
+    pytest.fail("Each wait started over.")
+
+
 async def test_an_iterator_that_a_retry_would_show_as_empty_is_rejected(proxy: FaultProxy) -> None:
     with pytest.raises(hitl.errors.InvalidParameter, match="Pass a list"):
         await hitl.new_event.aio("delete", bool, show={"files": map(str, range(3))})

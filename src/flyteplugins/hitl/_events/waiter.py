@@ -57,6 +57,9 @@ _read_slots = Slots(64)
 _HOLD_SECONDS = 86_400.0
 """Longer than any process takes to exit."""
 
+_RESUME_SECONDS = 1.0
+"""How long a canceled wait continues, so that the caller's next one can take it over."""
+
 CheckAnswer = Callable[[Response], Coroutine[Any, Any, Sequence[FieldError]]]
 """Validates an answer. Returns why it is rejected, or nothing."""
 
@@ -121,6 +124,7 @@ class Waiter:
         self._store_loop = reads_on
         self._upkeep = upkeep
         self._waits: set[Wait] = set()
+        self._interrupted: dict[object, tuple[asyncio.Task[Response], asyncio.TimerHandle]] = {}
         self._failing: set[object] = set()
         self._background = runs_on
         self._lock = threading.Lock()
@@ -140,6 +144,28 @@ class Waiter:
         Raises:
             Exception: Any error that `check` raises.
         """
+        # A caller may wait in slices that are too short to validate an answer, or to close the question.
+        loop = asyncio.get_running_loop()
+        key = (loop, request.request_id, check)
+        waiting, timer = self._interrupted.pop(key, (None, None))
+        if timer is not None:
+            timer.cancel()
+        if waiting is None or waiting.done():
+            waiting = asyncio.create_task(self._outcome(request, poll_interval_seconds, check))
+            waiting.add_done_callback(partial(self._forget, key))
+        try:
+            return await asyncio.shield(waiting)
+        except asyncio.CancelledError:
+            if not waiting.done():
+                self._interrupted[key] = waiting, loop.call_later(_RESUME_SECONDS, waiting.cancel)
+            raise
+
+    def _forget(self, key: object, waiting: asyncio.Task[Response]) -> None:
+        self._interrupted.pop(key, None)
+        if not waiting.cancelled():
+            waiting.exception()  # If nobody waits anymore, asyncio shouldn't report it.
+
+    async def _outcome(self, request: Request, poll_interval_seconds: float, check: CheckAnswer | None) -> Response:
         wait = Wait(request, min(poll_interval_seconds, LONGEST_INTERVAL))
         validating: asyncio.Task[None] | None = None
         self._waits.add(wait)
@@ -383,6 +409,7 @@ class Retries:
 
     def __init__(self, loop: BackgroundLoop = store_loop) -> None:
         self.loop = loop
+        self.running: set[object] = set()  # The calls that haven't ended yet.
         self._down_since: float | None = None
 
     async def call(self, work: Callable[[], Awaitable[T]], goal: str) -> T:
@@ -392,7 +419,11 @@ class Retries:
             work: What to do. It must be safe to repeat, and runs on `self.loop`.
             goal: What it is for, such as `ask “deploy”`.
         """
-        return await self.loop.run(partial(self._repeat, work, goal))
+        self.running.add(repeat := partial(self._repeat, work, goal))
+        try:
+            return await self.loop.run(repeat)
+        finally:
+            self.running.discard(repeat)
 
     async def _repeat(self, work: Callable[[], Awaitable[T]], goal: str) -> T:
         began = since = time.monotonic()

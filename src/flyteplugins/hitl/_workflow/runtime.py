@@ -52,10 +52,15 @@ _CLOSING_CONDITIONS_SECONDS = 120.0
 
 
 class RequestTracker:
-    """Keeps track of this process's open requests, and closes those that nothing can wait for anymore."""
+    """Keeps track of this process's open requests, and closes those that nothing can wait for anymore.
 
-    def __init__(self, service: Service) -> None:
+    Args:
+        is_busy: Whether the workflow is waiting for the store right now.
+    """
+
+    def __init__(self, service: Service, is_busy: Callable[[], bool] = lambda: False) -> None:
         self._service = service
+        self._is_busy = is_busy
         # Reentrant, because the garbage collector may drop an event, and call `_release`, while this thread holds it.
         self._lock = threading.RLock()
         self._open: dict[str, Request] = {}
@@ -148,7 +153,11 @@ class RequestTracker:
 
     async def _close_later(self, request: Request, release: int) -> None:
         """Closes an abandoned request, unless a retry asks it again in time."""
-        await asyncio.sleep(_GRACE_SECONDS)
+        left = _GRACE_SECONDS
+        while left > 0:
+            await asyncio.sleep(step := min(left, 1.0))
+            if not self._is_busy():  # A slow store may hold up the retry before it gets to this question.
+                left -= step
         request_id, asked = request.request_id, (request.origin, request.question.name)
         async with self._slots.acquire():
             with self._lock:
@@ -236,7 +245,7 @@ class ProcessRuntime(Runtime):
         super().__init__(Service(store, locks_process=True), self._maintain)
         self.notifier = Notifier(self.service)
         self.service.outcome_listeners.append(terminal.on_closed)
-        self._open_requests = RequestTracker(self.service)
+        self._open_requests = RequestTracker(self.service, lambda: bool(self.retries.running))
         self._settings = settings
         self._url = url
         self._lock = threading.Lock()

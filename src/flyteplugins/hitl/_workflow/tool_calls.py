@@ -38,6 +38,9 @@ _RERUN_WARNING = (
     "before you decide.\n\n"
 )
 
+_unused_starts: dict[str, bool] = {}
+"""The nonces of start records whose writes were interrupted. Their tools didn't run, so one retry can use each."""
+
 
 class ToolCall:
     """A tool call. Only the process that creates a start record may run the tool, once.
@@ -178,12 +181,16 @@ class ToolCall:
                 break
             name = f"{self._id}/start.{number}"
             start = await self._read(name, CallStart)
-            if start is None:
+            if start is None or start.nonce in _unused_starts:
                 start = await self._decide(number, earlier)
                 if earlier is not None and await self._load_result():
                     break
-                start, is_own = await self._create(name, start)
-                if is_own:
+                try:
+                    start, is_own = await self._create(name, start)
+                except (asyncio.CancelledError, StoreError):
+                    _unused_starts[start.nonce] = True
+                    raise
+                if is_own or _unused_starts.pop(start.nonce, False):
                     return True
             earlier = start
         await print_message(f"This call of “{self._tool.name}” already ran. Using the earlier result.")

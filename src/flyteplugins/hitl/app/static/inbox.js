@@ -86,8 +86,10 @@
       if (!version) return; // The store is down.
       const isNew = version !== place().dataset.version;
       // A tab in the background counts and announces new questions. It opens the first when the reader returns.
-      if (next && !document.hidden && (isNew || questions().size)) location.replace(next);
-      else if (isNew || Date.now() - refreshedAt > REFRESH_EVERY_MS) await refresh();
+      if (next && !document.hidden && (isNew || questions().size)) {
+        connection.stop(); // Otherwise, each check would start over before a slow page has arrived.
+        location.replace(next);
+      } else if (isNew || Date.now() - refreshedAt > REFRESH_EVERY_MS) await refresh();
     });
     // The search sends the key of the inbox.
     document.addEventListener("submit", async (event) => {

@@ -31,6 +31,7 @@ class ReviewForms {
       if (item.version === this.version) this.markup = item.form;
       return;
     }
+    const keepsFocus = number === this.number;
     this.leave();
     this.number = number;
     const left = this.left.get(number);
@@ -38,24 +39,25 @@ class ReviewForms {
       Object.assign(this, { saved: left.saved, markup: null, version: 0 });
       if (left.form !== this.form) this.place.replaceChildren(left.form);
     } else {
-      this.replace(item);
+      this.replace(item, keepsFocus);
     }
   }
 
-  replace({ form, version }) {
+  // Without the focus, what someone is about to type would trigger shortcuts.
+  replace({ form, version }, keepsFocus) {
+    const focused = keepsFocus && this.place.contains(document.activeElement) && document.activeElement.id;
     Object.assign(this, { markup: form, version });
     this.place.innerHTML = form;
     this.prepare();
+    if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
   }
 
   // Shows the item's latest decision in the current form.
   update(item) {
     this.version = item.version;
     if (item.form === this.markup) return;
-    const focused = this.place.contains(document.activeElement) && document.activeElement.id;
     this.left.delete(this.number);
-    this.replace(item);
-    if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+    this.replace(item, true);
   }
 
   leave() {
