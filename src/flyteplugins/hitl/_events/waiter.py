@@ -144,7 +144,9 @@ class Waiter:
         Raises:
             Exception: Any error that `check` raises.
         """
-        # A caller may wait in slices that are too short to validate an answer, or to close the question.
+        if check is None:
+            return await self._outcome(request, poll_interval_seconds, check)
+        # A caller may wait in slices that are too short to validate an answer, so the next one continues this one.
         loop = asyncio.get_running_loop()
         key = (loop, request.request_id, check)
         waiting, timer = self._interrupted.pop(key, (None, None))
@@ -152,18 +154,18 @@ class Waiter:
             timer.cancel()
         if waiting is None or waiting.done():
             waiting = asyncio.create_task(self._outcome(request, poll_interval_seconds, check))
-            waiting.add_done_callback(partial(self._forget, key))
+            # If nobody waits anymore, asyncio shouldn't report its error.
+            waiting.add_done_callback(lambda task: task.cancelled() or task.exception())
         try:
             return await asyncio.shield(waiting)
         except asyncio.CancelledError:
             if not waiting.done():
-                self._interrupted[key] = waiting, loop.call_later(_RESUME_SECONDS, waiting.cancel)
+                self._interrupted[key] = waiting, loop.call_later(_RESUME_SECONDS, self._give_up, key, waiting)
             raise
 
-    def _forget(self, key: object, waiting: asyncio.Task[Response]) -> None:
+    def _give_up(self, key: object, waiting: asyncio.Task[Response]) -> None:
         self._interrupted.pop(key, None)
-        if not waiting.cancelled():
-            waiting.exception()  # If nobody waits anymore, asyncio shouldn't report it.
+        waiting.cancel()
 
     async def _outcome(self, request: Request, poll_interval_seconds: float, check: CheckAnswer | None) -> Response:
         wait = Wait(request, min(poll_interval_seconds, LONGEST_INTERVAL))

@@ -10,7 +10,9 @@
   let looks = 0;
 
   connection.addEventListener("state", ({ detail: { status, check } }) => {
-    if (status && `${status} ${check}` !== known) location.reload();
+    if (!status || `${status} ${check}` === known) return;
+    connection.stop(); // Otherwise, each check would start over before a slow page has arrived.
+    location.reload();
   });
   warnWhenLost(
     connection,
