@@ -243,7 +243,7 @@ def _clean(name: str) -> str:
     """Makes a file name that is valid on every system."""
     kept = "".join("_" if char in '/\\<>:"|?*' or not char.isprintable() else char for char in name)
     kept = kept.strip(" .").encode(errors="replace").decode()
-    return (kept if len(kept) <= 150 else kept[:140] + kept[-10:]) or "file"  # The suffix stays.
+    return (kept if len(kept) <= 150 else kept[:140] + kept[-10:]) or "file"  # Keep the suffix.
 
 
 # Previews

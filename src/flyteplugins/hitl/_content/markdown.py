@@ -89,7 +89,7 @@ def _parser() -> MarkdownIt:
 
 
 def _limit_cells(state: StateCore) -> None:
-    """Runs before parsing, because the parser fills up the short rows of a table."""
+    """Runs before parsing, because the parser pads the short rows of a table."""
     cells = columns = 0
     for line in state.src.split("\n"):
         if not line:
