@@ -315,7 +315,6 @@ class EmailType(FormatType):
 
     name = "email"
     formats = frozenset({"email"})
-    input_type = "email"
     sample = "ada@example.org"
     what = "an email address"
     advice = "Enter one like ada@example.org."
@@ -329,6 +328,10 @@ class EmailType(FormatType):
             validate_email(address)  # The workflow reads this one.
         check_text(self.node, address)
         return address
+
+    def attributes(self) -> dict[str, str]:
+        # With `type="email"`, browsers would refuse to send a valid address such as jörg@example.org.
+        return {**super().attributes(), "inputmode": "email", "autocapitalize": "none"}
 
 
 class SecretType(TextType):
