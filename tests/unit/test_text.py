@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import io
 import logging
+import tracemalloc
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from flyteplugins.hitl._text import clean, clean_line, encodable, short_repr
+from flyteplugins.hitl._text import clean, clean_line, encodable, invisible_characters, short_repr
 
 
 @pytest.mark.parametrize(
@@ -79,3 +80,13 @@ def test_text_cannot_forge_log_lines(name: str, capsys: pytest.CaptureFixture[st
     assert first.startswith("deploy ERROR forged\ufffd[2J has 2 answers: <Unshowable")
     assert "\x1b" not in "".join(others)
     assert others[-1] == "ValueError: \ufffd]0;title\ufffd"
+
+
+def test_finding_invisible_characters_takes_little_memory() -> None:
+    text = "\r" + "".join(map(chr, range(0x10000, 0x110000)))
+    tracemalloc.start()
+    try:
+        assert invisible_characters(text)
+        assert tracemalloc.get_traced_memory()[1] < 10_000_000
+    finally:
+        tracemalloc.stop()

@@ -9,6 +9,7 @@ import reprlib
 import sys
 import traceback
 from contextlib import suppress
+from itertools import filterfalse
 from typing import TextIO
 
 _JOINERS = "\u200c\u200d"
@@ -16,6 +17,13 @@ _JOINERS = "\u200c\u200d"
 
 _BLANK = r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]"
 """Fillers and variation selectors, which Python considers printable."""
+
+_JOINABLE = rf"[^\0-\x7f\ufe0f{_JOINERS}]"
+_STRAY = re.compile(rf"[\r\ufe0f{_JOINERS}](?!(?<=\r)\n)(?<!{_JOINABLE}[^\r])(?<!{_JOINABLE}\ufe0f[{_JOINERS}])")
+"""Characters that are only harmless in their usual places."""
+
+_STEP = 10_000
+_ENOUGH = 100
 
 _MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028-\u202e\u2066-\u2069]")
 
@@ -84,11 +92,17 @@ def reveal_misleading(text: str) -> str:
 
 
 def invisible_characters(text: str) -> set[str]:
-    """Finds characters that readers can't see, except line breaks, tabs, and joiners in emoji and other scripts."""
-    found = {each for each in set(text) - {"\n", "\t"} if not each.isprintable() or re.match(_BLANK, each)}
-    if found.isdisjoint(f"\r\ufe0f{_JOINERS}"):
-        return found
-    return found & set(re.sub(rf"\r\n|(?<=[^\0-\x7f\ufe0f{_JOINERS}])(?:\ufe0f[{_JOINERS}]?|[{_JOINERS}])", "", text))
+    """Finds characters that readers can't see, except line breaks, tabs, and joiners in emoji and other scripts.
+
+    It stops once it has found many, because a set of all characters of a text can take hundreds of megabytes.
+    """
+    found: set[str] = set()
+    for start in range(0, len(text), _STEP):
+        part = "".join(set(text[start : start + _STEP]) - {*f"\n\t\r\ufe0f{_JOINERS}"})
+        found.update(filterfalse(str.isprintable, part), re.findall(_BLANK, part))
+        if len(found) > _ENOUGH:
+            return found
+    return found | {each[0] for each in _STRAY.finditer(text)}
 
 
 def flush_stderr() -> None:
