@@ -10,6 +10,7 @@ from typing import Annotated, Any, Optional
 import pytest
 from annotated_types import Len
 from pydantic import BaseModel, Field
+from pydantic.json_schema import SkipJsonSchema
 
 from tests.support.shapes import Address, Aliased, Cat, Invoice, Mode, Open, Partial, Point
 from tests.unit.answer_types import AnswerForm, form_data
@@ -98,12 +99,24 @@ class TestObject:
         assert "half of a surrogate pair" in answer.errors({"known": 1, "more": "\ud800"})["more"]
 
     def test_an_untouched_form_keeps_the_extra_members_of_a_dict(self) -> None:
-        rows = [{"known": 1, "id": 7}, {"known": 2}]
+        rows = [{"known": 1, "id": 7, "on": date(2026, 1, 1), "pair": (1, 2)}, {"known": 2}]
         answer: Any = AnswerForm(list[Open]).answer.with_initial(rows)
         sent = answer.form().parse_form(answer.form().fill(answer.initial.json))
 
         assert [row.model_dump() for row in answer.from_json(sent)] == rows
         assert answer.changes(sent) == ()
+
+    def test_extra_members_are_shown(self) -> None:
+        assert (
+            AnswerForm(Open).answer.form().text({"known": 1, "bcc": "eve"}) == 'Known: 1\nOther fields:\n  bcc: "eve"'
+        )
+
+    def test_a_hidden_field_is_not_shown_as_an_extra_member(self) -> None:
+        class Login(Open):
+            token: SkipJsonSchema[str] = ""
+
+        with pytest.raises(ValueError, match="no such field"):
+            AnswerForm(Login).answer.with_initial({"known": 1, "token": "hunter2"})
 
     @pytest.mark.parametrize("extras", ['{"known": "unchecked"}', "[1]", "{"])
     def test_extra_members_in_a_form_are_checked(self, extras: str) -> None:

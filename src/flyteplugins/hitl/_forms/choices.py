@@ -258,9 +258,9 @@ class ApprovalType(ObjectType):
 
     def field(self, context: FieldContext) -> FormField:
         field = super().field(context)
-        decision, reason = field.members
+        decision, reason, *extras = field.members
         is_required = self.node.get(REASON_TO, "nothing") != "nothing"
-        members = (decision, replace(reason, is_required=is_required, label=self._reason_label))
+        members = (decision, replace(reason, is_required=is_required, label=self._reason_label), *extras)
         kind = "approval" if context.is_root else "object"
         return replace(field, kind=kind, members=members, choices=decision.choices)
 

@@ -62,6 +62,8 @@ _ROW = re.compile(r"[a-z0-9]{1,11}")
 _EXTRAS = "~extras"
 """The field for the members that an object's type doesn't name. Real names can't clash, because `~` is escaped."""
 
+_EXTRAS_LABEL = "Other fields"
+
 _CONTAINER = re.compile(r"\s*[\[{]")
 
 _UNNAMED = "unnamed"
@@ -254,7 +256,7 @@ class ObjectType(CompoundType):
             at = context.inside(name, (*context.path, name), child.node.label)
             members.append(optional_field(child, at) if self._is_optional(name) else child.field(at))
         if self._shows_extras and context.entries.one(name := f"{context.name}.{_EXTRAS}") is not None:
-            at = replace(context, name=name, path=(*context.path, _EXTRAS), label="Other fields", is_required=False)
+            at = replace(context, name=name, path=(*context.path, _EXTRAS), label=_EXTRAS_LABEL, is_required=False)
             members.append(self._all_extras.field(at))
         return self.build_field(context, kind="object", members=tuple(members))
 
@@ -264,7 +266,13 @@ class ObjectType(CompoundType):
             for name, child, part in self.parts(value)
             if name in self.shown_members and not child.is_blank(part)
         )
-        return FormattedValue(parts=tuple(parts))
+        extras = tuple(
+            replace(child.format(part), label=name, key=name)
+            for name, child, part in self.parts(value)
+            if name not in self.members
+        )
+        others = [FormattedValue(label=_EXTRAS_LABEL, parts=extras)] if extras else []
+        return FormattedValue(parts=(*parts, *others))
 
     def default_example(self) -> JsonValue:
         return {name: child.example() for name, child in self.members.items() if self._is_sent(name)}
@@ -297,7 +305,7 @@ class ObjectType(CompoundType):
     @property
     def _taken(self) -> Sequence[str]:
         """The names of hidden members, which extra ones can't have."""
-        return () if self.node.is_initial else self.node.get("propertyNames", {}).get("not", {}).get("enum", ())
+        return cast("Sequence[str]", self.node.get("propertyNames", {}).get("not", {}).get("enum", ()))
 
     @property
     def _names(self) -> str:

@@ -238,7 +238,13 @@ class ValueEditor:
             if mine is not UNKNOWN and part is not UNKNOWN:
                 parts[name] = self.merge(mine, getattr(baseline, name, UNKNOWN), part, edits, (*path, alias))
         if not isinstance(original, type(answer)):
-            return _with_attributes(answer, parts)
+            merged = _with_attributes(answer, parts)
+            extras, before = _extras(merged), _extras(baseline)
+            for name in extras.keys() & (original if edits.is_raw else ()):
+                at, own_type = (*path, name), replace(edits, is_raw=False)
+                part = self.merge(original[name], before.get(name, UNKNOWN), extras[name], own_type, at)
+                (extras if isinstance(merged, BaseModel) else vars(merged))[name] = part
+            return merged
         if original is answer:
             return _with_attributes(original, parts)
         changed = [name for name, part in parts.items() if self._exact(part) != self._exact(getattr(original, name))]
@@ -387,6 +393,16 @@ def _member(original: Any, name: str, alias: str) -> Any:
     if isinstance(original, Mapping):
         return original.get(alias, original.get(name, UNKNOWN))
     return getattr(original, name, UNKNOWN)
+
+
+def _extras(value: Any) -> dict[str, Any]:
+    """Returns the members of an object that its type doesn't name."""
+    if isinstance(value, BaseModel):
+        return value.model_extra or {}
+    if getattr(value, "__pydantic_config__", {}).get("extra") != "allow":
+        return {}
+    declared = {each.name for each in dataclasses.fields(value)}
+    return {name: part for name, part in getattr(value, "__dict__", {}).items() if name not in declared}
 
 
 def _is_like(original: Any, answer: Any, edits: Edits) -> bool:
