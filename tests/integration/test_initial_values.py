@@ -609,6 +609,21 @@ def test_a_key_keeps_the_characters_that_a_browser_replaces() -> None:
     assert event.wait() == {"a\r\nb": 1, "c\0": 3}
 
 
+@pytest.mark.parametrize("initial", [{"\n": 1}, {"\n": 1, "\r": 2}])
+def test_keys_may_differ_only_in_their_line_breaks(initial: dict[str, int]) -> None:
+    event = ask(dict, initial)
+    answer_with_json(event, {"\n": 1, "\r": 3})
+
+    assert event.wait() == {"\n": 1, "\r": 3}
+
+
+def test_text_that_looks_like_a_hidden_secret_is_plain_text() -> None:
+    event = ask(set[str], {"••••••••", "abc"})
+    answer_with_json(event, ["••••••••"])
+
+    assert event.wait() == {"••••••••"}
+
+
 @pytest.mark.parametrize("parameter", ["initial", "on_timeout"])
 def test_a_secret_that_the_type_does_not_declare_is_never_stored(parameter: str) -> None:
     options: dict[str, Any] = {parameter: {"servers": [{"host": "a", "key": SecretStr("hunter2")}]}}

@@ -16,6 +16,7 @@ from datetime import datetime, timezone
 from functools import cached_property, partial
 from inspect import getattr_static
 from typing import Any, cast
+from uuid import uuid4
 
 from pydantic import BaseModel, JsonValue, RootModel, TypeAdapter
 from pydantic_core import PydanticSerializationError, to_jsonable_python
@@ -166,15 +167,17 @@ class ValueEditor:
     def exposes_a_secret(self, value: Any, shown: JsonValue) -> bool:
         """Whether the JSON for a form has a secret of the value, because the type doesn't declare it as one."""
 
+        marker = uuid4().hex  # No text that a person could have typed.
+
         def mark(part: Any) -> Any:
-            return HIDDEN if _is_secret(part) else None if isinstance(part, float) else part
+            return marker if _is_secret(part) else None if isinstance(part, float) else part
 
         def is_exposed(marked: Any, part: Any) -> bool:
             if isinstance(marked, dict) and isinstance(part, dict):
                 return any(is_exposed(each, part.get(name)) for name, each in marked.items())
             if isinstance(marked, list) and isinstance(part, list):
                 return any(map(is_exposed, marked, part))
-            return marked == HIDDEN and part not in ("", None, HIDDEN)
+            return marked == marker and part not in ("", None)
 
         return is_exposed(self.to_json(value, mark), shown)
 
@@ -265,15 +268,19 @@ class ValueEditor:
         return merged
 
     def _merge_map(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
+        # Browsers change line breaks in keys. Keys that only differ in those have to come back exactly.
+        is_exact = any(len({*map(as_in_a_text_area, each)}) < len(each) for each in (original, answer))
+
+        def text_of(key: Any) -> str:
+            return self._key(key, as_sent=not (is_exact and isinstance(key, str)))
+
         keys: dict[str, Any] = {}
         for key in original:
-            if (other := keys.setdefault(self._key(key, as_sent=True), key)) is not key:
+            if (other := keys.setdefault(text_of(key), key)) is not key:
                 raise InvalidValue(
                     f"The keys {short_repr(other)} and {short_repr(key)} look the same in a form. Rename one."
                 )
-        before = {
-            self._key(key, as_sent=True): baseline[key] for key in (baseline if isinstance(baseline, Mapping) else ())
-        }
+        before = {text_of(key): baseline[key] for key in (baseline if isinstance(baseline, Mapping) else ())}
         texts, rows, sent = list(keys), edits.rows.get(format_path(path)), edits.sent_at(path)
         sent_keys = {_in_one_spelling(json.dumps(key)): key for key in (sent if isinstance(sent, dict) else ())}
         origins: dict[str, str | None] = {}  # The form knows which keys were renamed.
@@ -281,7 +288,7 @@ class ValueEditor:
             origins = {key: None if row is None else texts[row] for key, row in zip(sent_keys, rows, strict=True)}
         parts = {}
         for key, part in answer.items():
-            text = self._key(key, as_sent=True)
+            text = text_of(key)
             spelled = _in_one_spelling(json.dumps(text))
             origin = origins.get(spelled, text) if text else text
             if origin not in keys:
