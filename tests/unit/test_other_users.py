@@ -104,6 +104,19 @@ def test_nobody_else_can_bind_the_port_of_a_script_on_a_broadcast_address(tmp_pa
             stranger.bind(("127.255.255.255", app.port))
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="On Linux, such a socket can connect from 127.0.0.1.")
+def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytest.MonkeyPatch) -> None:
+    def open_browser(address: str) -> bool:
+        with socket.socket() as stranger:
+            stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            with pytest.raises(OSError, match=r"in use|assign"):
+                stranger.bind(("127.255.255.255", urlsplit(address).port))
+        return httpx.get(address).is_redirect
+
+    monkeypatch.setattr(webbrowser, "open", open_browser)
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
+
+
 def test_a_script_gets_its_port_again_while_its_old_connections_are_closing(tmp_path: Path) -> None:
     with local_app(str(tmp_path)) as app, httpx.Client() as browser:
         port = app.port

@@ -20,7 +20,7 @@ from urllib.parse import urlencode
 from .._core.concurrency import background, in_daemon_thread, in_thread, wait_for_event
 from .._core.settings import Settings
 from .._events.service import Service
-from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, listen, owner_of, take_port
+from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of, take_port
 
 _START_SECONDS = 60.0  # How long a browser has to start.
 _STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
@@ -102,7 +102,8 @@ async def open_link(url: str) -> bool:
                     tasks.append(asyncio.create_task(redirect(client.dup())))
             await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
-    with listen(None) as listener:
+    listener, reserved = await in_thread(take_port, None)
+    with listener, reserved:
         listener.setblocking(False)
         tasks = [asyncio.create_task(accept())]
         try:
