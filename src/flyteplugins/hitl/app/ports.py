@@ -36,24 +36,21 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
 
 
 def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
-    """Like `take_port`, but for any address, and raises `OSError` if the port is in use."""
+    """Listens on any address, with less protection than `take_port`. Raises `OSError` if the port is in use."""
     with ExitStack() as on_error:
         listener, reserved = on_error.enter_context(bind(host, port)), on_error.enter_context(ExitStack())
         if host == "0.0.0.0" and not _reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
             raise OSError("another program has this port on [::1], where browsers look for `localhost` first")
-        # Only on the loopback address, so that connections to other machines can't delay a restart.
-        if host in ("0.0.0.0", "::") and not _reserve_ipv4(listener, reserved, LOOPBACK):  # noqa: S104
-            raise OSError("another program has this port, or had it in the last minute")
         on_error.pop_all()
         return listener, reserved
 
 
-def _reserve_ipv4(listener: socket.socket, reserved: ExitStack, host: str = "") -> bool:
-    """Keeps others from binding a listener's port, by default on all addresses. `False` if someone already has.
+def _reserve_ipv4(listener: socket.socket, reserved: ExitStack) -> bool:
+    """Keeps others from binding a listener's port on any address. `False` if someone already has.
 
     Linux allows that, and doesn't list such a socket. Its owner could take a browser's connection by connecting to it.
     """
-    if sys.platform != "linux" or _bind_next_to(listener, reserved, host):
+    if sys.platform != "linux" or _bind_next_to(listener, reserved, ""):
         return True
     # In sandboxes that imitate Linux, this may fail for every port.
     with socket.socket() as unshared, ExitStack() as trial:
