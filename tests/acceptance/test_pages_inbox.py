@@ -93,6 +93,18 @@ def test_a_question_opens_although_its_page_is_slow(app: LocalApp, page: Page) -
     expect(page).to_have_title("Deploy")
 
 
+def test_a_question_opens_after_the_reader_has_stopped_its_page(app: LocalApp, page: Page) -> None:
+    page.clock.install()
+    page.goto(inbox_url(app) + "&wait=true")
+    page.route("**/next?*", lambda route: route.abort("aborted"), times=1)
+    with page.expect_event("requestfailed"):
+        app.ask(name="deploy")
+    page.wait_for_timeout(4500)  # Chromium ignores a repeated navigation for a few seconds.
+    page.clock.fast_forward(30_000)
+
+    expect(page).to_have_title("Deploy")
+
+
 def test_a_new_question_is_shown_and_announced(app: LocalApp, page: Page) -> None:
     # A headless browser has no notifications.
     page.add_init_script("""

@@ -631,6 +631,25 @@ def test_repeated_saves_during_a_stall_do_not_decide_the_next_item(app: LocalApp
     expect(page.locator("#live")).to_be_hidden()
 
 
+def test_a_repeated_key_does_not_decide_an_item_that_loads_late(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(51))
+    save_decisions(app, request, dict.fromkeys(range(1, 50), True))
+    app.open(page, request)
+    ready(page)
+    held, start = hold(page, "**/items?*start=50*"), datetime.now(timezone.utc)
+    for seconds in range(2):
+        page.clock.set_fixed_time(start + timedelta(seconds=seconds))
+        page.keyboard.press("y")
+    wait_until_held(page, held, 1)
+    held[0].continue_()
+    heading(page, 51, 51)
+    page.keyboard.press("y")
+
+    expect(page.locator("#live")).to_contain_text("your last click was ignored")
+    all_kept(page)
+    assert 50 not in app.decisions(request)
+
+
 def test_typing_does_not_confirm_the_dialog(app: LocalApp, page: Page) -> None:
     request = app.review(texts(1))
     save_decisions(app, request, {0: True})

@@ -15,7 +15,7 @@ import pytest
 
 from tests.support.cli import hitl, terminal_command
 from tests.support.pages import answer_form, get_status, open_form
-from tests.support.proxies import fault_proxy
+from tests.support.proxies import Fault, fault_proxy, matching
 from tests.support.scripts import REPOSITORY, SCRIPTS, Link, running_script
 from tests.support.stores import RunningStore
 from tests.support.terminal import TerminalScript, terminal_script
@@ -131,6 +131,24 @@ def test_an_answer_that_is_repeated_does_not_go_to_the_next_question(tmp_path: P
         script.wait_for_success()
 
     assert script.lines[-1].startswith("second")
+    assert "False" in script.lines[-1]
+
+
+def test_the_next_prompt_pauses_after_a_short_stall(tmp_path: Path, s3_server: RunningStore) -> None:
+    (tmp_path / "two.py").write_text(SLOW_STEP.replace("select.select([sys.stdin], [], [])", ""))
+    with fault_proxy(s3_server.port) as proxy:
+        environment = proxy.environment(s3_server) | {"FLYTE_HITL_STORE": s3_server.fresh()}
+        with terminal_script(tmp_path / "two.py", home=tmp_path, environment=environment) as script:
+            script.wait_for_text(INVITATION)
+            proxy.fail(matching("PUT", "/responses/"), Fault.delay(0.7))
+            script.type("y\n")
+            script.wait_for_text("Refund 2?")
+            time.sleep(0.3)
+            script.type("y\n")
+            script.wait_for_text("To answer “second” here")
+            script.type("n\n")
+            script.wait_for_success()
+
     assert "False" in script.lines[-1]
 
 

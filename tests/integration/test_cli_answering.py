@@ -293,6 +293,20 @@ def test_prompts_for_each_field(local_store: str) -> None:
     assert outcome.comment == "with milk"
 
 
+def test_what_is_typed_while_waiting_is_no_correction(local_store: str) -> None:
+    asker = Asker(local_store)
+    request = asker.ask(str, validate=lambda text: True)
+    with terminal_command("answer", request.request_id, "--wait", store=local_store) as person:
+        person.answer("Your answer:", "wrong")
+        person.answer("Comment:", "")
+        person.answer("[Y/n]:", "y")
+        person.answer("check it.", "y")
+        person.wait_for(lambda: person.lines[-1] == "y", "the repeated line")
+        asker.record_verdict(request, 0, ("value", "Try another."))
+
+        person.answer("Your answer [wrong]:", "right")
+
+
 def test_typed_fields_survive_an_outage(s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in s3_server.environment.items():
         monkeypatch.setenv(name, value)

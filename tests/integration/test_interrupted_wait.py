@@ -286,6 +286,53 @@ async def test_a_question_stays_open_while_the_store_holds_up_the_retry(
         await event.cancel.aio()
 
 
+async def test_a_question_stays_open_after_an_outage(
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=1)
+    with entered(task_context(tmp_path)):
+        await interrupt("waiting", proxy)
+    proxy.fail(matching("PUT", "/"), Fault.status(403), times=10_000)
+    await asyncio.sleep(1.5)  # The retry can't write its own files either.
+    proxy.clear()
+
+    with entered(task_context(tmp_path)):
+        event = await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?")
+
+        assert not stored("responses")
+        await event.cancel.aio()
+
+
+async def test_an_interrupted_question_is_closed_although_other_work_uses_the_store(
+    proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.5, busy_workflow=0.5)
+    other = await hitl.new_event.aio("other", bool)
+    proxy.fail(matching("GET", other.response_path), Fault.delay(0.2), times=10_000)
+
+    async def poll() -> None:
+        while await other.status.aio() == "pending":
+            pass
+
+    polling = asyncio.create_task(poll())
+    await interrupt("waiting", proxy)
+
+    await until_stored("responses", b"run_ended")
+    await other.cancel.aio()
+    await polling
+
+
+async def test_a_slow_validator_finishes_between_two_waits(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("hours", int, validate=lambda hours: asyncio.sleep(2))
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": 3}
+    await asyncio.to_thread(httpx.post, event.api_url, json=body, timeout=60)
+
+    with pytest.raises(asyncio.TimeoutError):
+        await asyncio.wait_for(event.wait.aio(), 0.2)
+
+    await until_stored("responses", b"completed")
+
+
 async def test_waiting_in_short_slices_reaches_the_deadline(proxy: FaultProxy) -> None:
     event = await hitl.new_event.aio("hours", int, validate=lambda hours: True, timeout_seconds=0.1, on_timeout=3)
     proxy.fail(matching("GET", "/"), Fault.delay(0.1), times=10_000)

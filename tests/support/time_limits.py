@@ -16,6 +16,7 @@ _CONSTANTS = {
     "gap_between_waits": "_flyte.serving._GAP_SECONDS",
     "run_check": "_flyte.runs._CALL_SECONDS",
     "abandoned_question": "_workflow.runtime._GRACE_SECONDS",
+    "busy_workflow": "_workflow.runtime._MAX_EXTRA_SECONDS",
     "silent_client": "app.server.SILENT_SECONDS",
 }
 

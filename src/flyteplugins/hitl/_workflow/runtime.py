@@ -18,7 +18,16 @@ from concurrent import futures
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .._core.concurrency import Once, Slots, background, gather_limited, has_flyte_loop, in_thread, run_sync
+from .._core.concurrency import (
+    Once,
+    Slots,
+    background,
+    gather_limited,
+    has_flyte_loop,
+    in_thread,
+    run_sync,
+    with_timeout,
+)
 from .._core.settings import Settings, check_names, default_local_store
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
@@ -46,6 +55,9 @@ logger = logging.getLogger("flyteplugins.hitl")
 
 _GRACE_SECONDS = 30.0
 """How long a request stays open after its wait is canceled, so that a retry of the task can pick it up."""
+
+_MAX_EXTRA_SECONDS = 60.0
+"""How much longer it stays open if the workflow keeps using the store. That may be unrelated work that never ends."""
 
 _CLOSING_SECONDS = 5.0
 _CLOSING_CONDITIONS_SECONDS = 120.0
@@ -153,19 +165,23 @@ class RequestTracker:
 
     async def _close_later(self, request: Request, release: int) -> None:
         """Closes an abandoned request, unless a retry asks it again in time."""
-        left = _GRACE_SECONDS
+        left, extra = _GRACE_SECONDS, _MAX_EXTRA_SECONDS
         while left > 0:
             await asyncio.sleep(step := min(left, 1.0))
-            if not self._is_busy():  # A slow store may hold up the retry before it gets to this question.
+            if extra > 0 and self._is_busy():  # A slow store may hold up the retry before it gets to this question.
+                extra -= step
+            else:
                 left -= step
         request_id, asked = request.request_id, (request.origin, request.question.name)
         async with self._slots.acquire():
+            # An outage also holds up the retry's own reads and writes, so it gets the full time afterward.
+            is_down = self._is_abandoned(request_id) and not await self._is_store_up()
             with self._lock:
                 # If it was abandoned again since then, the next retry gets the full time.
                 if self._releases[request_id] != release or not self._is_abandoned(request_id):
                     return
                 self._closing.append(asked)
-                is_postponed = asked in self._asking
+                is_postponed = is_down or asked in self._asking
             try:
                 if not is_postponed:
                     # A write that timed out may still arrive, so a retry of the task has to wait until one succeeds.
@@ -178,6 +194,13 @@ class RequestTracker:
                     self._closing.remove(asked)
         if is_postponed:
             self._release(request_id)
+
+    async def _is_store_up(self) -> bool:
+        try:
+            await with_timeout(_CLOSING_SECONDS, self._service.store.check_writable(max_age_seconds=1.0))
+        except (HitlError, asyncio.TimeoutError):
+            return False
+        return True
 
     async def _close(self, request: Request) -> None:
         if leave_request(request.request_id):

@@ -278,6 +278,7 @@ def parse_text(request: Request, text: str) -> object:
 _POLL_SECONDS = 0.1
 _RETRY_SECONDS = 1.0
 _PAUSE_SECONDS = 1.5  # After a question was closed elsewhere, an answer to it must not go to the next one.
+_QUICK_SECONDS = 0.5  # If an answer takes longer, people may be typing it again.
 _MAX_PROMPT_LINES = 12
 _MAX_PROMPT_COLUMNS = 98
 _MAX_ANSWER_CHARACTERS = 200
@@ -308,6 +309,7 @@ class Terminal:
         self._keyboard: Keyboard | None = None
         self._is_listening = False
         self._paused_until = 0.0
+        self._typed_at = math.inf
         self._type_ahead_until = math.inf  # Until then, what follows a typed answer is input for the script.
 
     def after_fork(self) -> None:
@@ -371,6 +373,7 @@ class Terminal:
             self._prompted = None
             if self._keyboard is not None and not is_typed:
                 self._keyboard.drop()
+            if not is_typed or time.monotonic() > self._typed_at + _QUICK_SECONDS:
                 self._paused_until = time.monotonic() + _PAUSE_SECONDS
 
     async def _listen(self, keyboard: Keyboard) -> None:
@@ -437,7 +440,8 @@ class Terminal:
     async def _send(self, question: _Question, submission: Submission) -> Response | Check | None:
         """Retries during an outage. If the person tried again instead, they could answer the next question."""
         credentials, has_failed = Credentials(response_path=question.request.response_path), False
-        self._type_ahead_until = time.monotonic() + _PAUSE_SECONDS
+        self._typed_at = time.monotonic()
+        self._type_ahead_until = self._typed_at + _PAUSE_SECONDS
         while self._prompted is question:
             try:
                 return await question.service.answer(question.request, credentials, submission)

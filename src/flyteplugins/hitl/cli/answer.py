@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
@@ -190,6 +191,15 @@ async def _prompt_and_send(
             return await Retries().call(partial(_send, session, request, keyed, wait=wait), "send your answer")
         except InvalidAnswer as error:
             errors = error.errors
+            _drop_typed_input()
+
+
+def _drop_typed_input() -> None:
+    """What someone typed while they waited for the result must not become their correction."""
+    if os.name == "posix" and sys.stdin.isatty():
+        import termios  # Windows doesn't have it.
+
+        termios.tcflush(sys.stdin, termios.TCIFLUSH)
 
 
 async def _send(session: Session, request: Request, submission: Submission, *, wait: bool) -> None:

@@ -4,6 +4,7 @@
 const CHECK_EVERY_MS = 4000;
 const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
+const LOADING_TAKES_AT_MOST_MS = 30000;
 const DOUBLE_CLICK_MS = 300;
 const REPEAT_MS = 1300; // Impatient people click about once a second.
 const PORT_IS_KEPT_MS = 800; // A script keeps its port for a second after its last proof.
@@ -163,6 +164,12 @@ class Connection extends EventTarget {
 
   stop() {
     this.pause = null;
+  }
+
+  // Call this before loading a page. Otherwise, each check would start over before a slow page has arrived. It doesn't
+  // stop for good, because the browser's Stop button leaves this page open.
+  slowDown() {
+    this.watch(() => LOADING_TAKES_AT_MOST_MS);
   }
 
   schedule() {

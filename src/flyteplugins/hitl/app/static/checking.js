@@ -11,7 +11,7 @@
 
   connection.addEventListener("state", ({ detail: { status, check } }) => {
     if (!status || `${status} ${check}` === known) return;
-    connection.stop(); // Otherwise, each check would start over before a slow page has arrived.
+    connection.slowDown();
     location.reload();
   });
   warnWhenLost(

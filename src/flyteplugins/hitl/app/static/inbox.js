@@ -87,7 +87,7 @@
       const isNew = version !== place().dataset.version;
       // A tab in the background counts and announces new questions. It opens the first when the reader returns.
       if (next && !document.hidden && (isNew || questions().size)) {
-        connection.stop(); // Otherwise, each check would start over before a slow page has arrived.
+        connection.slowDown();
         location.replace(next);
       } else if (isNew || Date.now() - refreshedAt > REFRESH_EVERY_MS) await refresh();
     });

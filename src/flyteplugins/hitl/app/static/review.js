@@ -278,16 +278,15 @@ class Review {
   async decide(form, submitter) {
     const number = this.number;
     const isWithdrawal = submitter?.name === "withdraw";
-    if ((this.forms && !isWithdrawal && this.isRepeat(number)) || this.isMoving) return undefined;
+    if (this.isChoice && !isWithdrawal) return this.choose(submitter.value);
+    if ((!isWithdrawal && this.isRepeat(number)) || this.isMoving) return undefined;
     if (isWithdrawal) {
       this.remember([[number, this.forms ? this.forms.saved : this.entriesBefore(number)]]);
       await this.change([[number, null]], number, "Cleared. ");
       return undefined;
     }
-    if (this.isChoice) return this.choose(submitter.value);
     const entries = entriesOf(form);
-    if (this.lastSave.repeatedAt && !this.rejected.size) showStatus(null);
-    this.lastSave = { number, at: Date.now(), repeatedAt: 0 };
+    this.noteSave(number);
     this.remember([[number, this.decided.has(number) ? this.forms.saved : null]]);
     this.forms.sent(entries);
     this.problem = null;
@@ -306,10 +305,15 @@ class Review {
     return this.queue.isEmpty ? announce(`Item ${number + 1} is saved.`) : undefined;
   }
 
-  // People keep clicking Save while the app is slow. Those clicks must not accept the next item's suggestion.
+  noteSave(number) {
+    if (this.lastSave.repeatedAt && !this.rejected.size) showStatus(null);
+    this.lastSave = { number, at: Date.now(), repeatedAt: 0 };
+  }
+
+  // People repeat a click or a key while the app is slow. That must not decide the next item.
   isRepeat(number) {
     const last = this.lastSave;
-    if (this.forms.isTyped(number)) return false;
+    if (this.forms?.isTyped(number)) return false;
     if (number === last.number && (this.deciding === number || this.isMoving)) {
       if (Date.now() - last.at > DOUBLE_CLICK_MS) last.repeatedAt = Date.now();
       return true;
@@ -320,8 +324,9 @@ class Review {
   }
 
   choose(key) {
-    if (this.isMoving) return undefined;
     const number = this.number;
+    if (this.isRepeat(number) || this.isMoving) return undefined;
+    this.noteSave(number);
     const label = this.labelOf(key);
     this.remember([[number, this.entriesBefore(number)]]);
     this.put([[number, [["value", key]]]]);
