@@ -322,28 +322,6 @@ async def test_an_interrupted_question_is_closed_although_other_work_uses_the_st
     await polling
 
 
-async def test_a_slow_validator_finishes_between_two_waits(proxy: FaultProxy) -> None:
-    event = await hitl.new_event.aio("hours", int, validate=lambda hours: asyncio.sleep(2))
-    body = {"request_id": event.request_id, "response_path": event.response_path, "value": 3}
-    await asyncio.to_thread(httpx.post, event.api_url, json=body, timeout=60)
-
-    with pytest.raises(asyncio.TimeoutError):
-        await asyncio.wait_for(event.wait.aio(), 0.2)
-
-    await until_stored("responses", b"completed")
-
-
-async def test_waiting_in_short_slices_reaches_the_deadline(proxy: FaultProxy) -> None:
-    event = await hitl.new_event.aio("hours", int, validate=lambda hours: True, timeout_seconds=0.1, on_timeout=3)
-    proxy.fail(matching("GET", "/"), Fault.delay(0.1), times=10_000)
-
-    for _ in range(100):
-        with contextlib.suppress(asyncio.TimeoutError):
-            assert await asyncio.wait_for(event.wait.aio(), 0.2) == 3
-            return
-    pytest.fail("Each wait started over.")
-
-
 async def test_an_iterator_that_a_retry_would_show_as_empty_is_rejected(proxy: FaultProxy) -> None:
     with pytest.raises(hitl.errors.InvalidParameter, match="Pass a list"):
         await hitl.new_event.aio("delete", bool, show={"files": map(str, range(3))})

@@ -57,9 +57,6 @@ _read_slots = Slots(64)
 _HOLD_SECONDS = 86_400.0
 """Longer than any process takes to exit."""
 
-_RESUME_SECONDS = 1.0
-"""How long a canceled wait continues, so that the caller's next one can take it over."""
-
 CheckAnswer = Callable[[Response], Coroutine[Any, Any, Sequence[FieldError]]]
 """Validates an answer. Returns why it is rejected, or nothing."""
 
@@ -124,7 +121,6 @@ class Waiter:
         self._store_loop = reads_on
         self._upkeep = upkeep
         self._waits: set[Wait] = set()
-        self._interrupted: dict[object, tuple[asyncio.Task[Response], asyncio.TimerHandle]] = {}
         self._failing: set[object] = set()
         self._background = runs_on
         self._lock = threading.Lock()
@@ -144,30 +140,6 @@ class Waiter:
         Raises:
             Exception: Any error that `check` raises.
         """
-        if check is None:
-            return await self._outcome(request, poll_interval_seconds, check)
-        # A caller may wait in slices that are too short to validate an answer, so the next one continues this one.
-        loop = asyncio.get_running_loop()
-        key = (loop, request.request_id, check)
-        waiting, timer = self._interrupted.pop(key, (None, None))
-        if timer is not None:
-            timer.cancel()
-        if waiting is None or waiting.done():
-            waiting = asyncio.create_task(self._outcome(request, poll_interval_seconds, check))
-            # If nobody waits anymore, asyncio shouldn't report its error.
-            waiting.add_done_callback(lambda task: task.cancelled() or task.exception())
-        try:
-            return await asyncio.shield(waiting)
-        except asyncio.CancelledError:
-            if not waiting.done():
-                self._interrupted[key] = waiting, loop.call_later(_RESUME_SECONDS, self._give_up, key, waiting)
-            raise
-
-    def _give_up(self, key: object, waiting: asyncio.Task[Response]) -> None:
-        self._interrupted.pop(key, None)
-        waiting.cancel()
-
-    async def _outcome(self, request: Request, poll_interval_seconds: float, check: CheckAnswer | None) -> Response:
         wait = Wait(request, min(poll_interval_seconds, LONGEST_INTERVAL))
         validating: asyncio.Task[None] | None = None
         self._waits.add(wait)
