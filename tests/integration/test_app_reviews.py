@@ -261,6 +261,12 @@ def test_items_show_a_carriage_return_that_looks_like_a_line_break(site: Site) -
         assert "-- a<U+000D>WHERE b" in parse_page(site.client.get(f"{link.form_url}&item={number}")).text
 
 
+def test_the_list_of_items_does_not_reorder_text(site: Site) -> None:
+    page = site.client.get(ask(site, items=["first", "a\u202ebc"]).form_url).text
+
+    assert "U+202E" in page
+
+
 def test_partial_review_keeps_its_decisions_after_the_deadline(site: Site) -> None:
     link = ask(site, 3, allow_partial=True, timeout_seconds=2)
     assert save_decisions(site, link, {2: True}).status_code == 200

@@ -19,11 +19,16 @@ _BLANK = r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f
 """Fillers and variation selectors, which Python considers printable."""
 
 _JOINABLE = rf"[^\0-\x7f\ufe0f{_JOINERS}]"
-_STRAY = re.compile(rf"[\r\ufe0f{_JOINERS}](?!(?<=\r)\n)(?<!{_JOINABLE}[^\r])(?<!{_JOINABLE}\ufe0f[{_JOINERS}])")
-"""Characters that are only harmless in their usual places."""
+_STRAY = re.compile(
+    rf"[\r\ufe0f{_JOINERS}](?!(?<=\r)\n|(?<=\ufe0f)\u20e3)(?<!{_JOINABLE}[^\r])(?<!{_JOINABLE}\ufe0f[{_JOINERS}])"
+)
+"""Characters that are only harmless in their usual places, such as in CRLF or an emoji."""
 
-_STEP = 10_000
-_ENOUGH = 100
+_EMOJI = re.compile("[\U0001f300-\U0001faff]")
+"""Python considers those that are newer than itself unprintable."""
+
+_CHUNK_CHARACTERS = 10_000
+_MAX_INVISIBLE = 100
 
 _MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028-\u202e\u2066-\u2069]")
 
@@ -97,10 +102,10 @@ def invisible_characters(text: str) -> set[str]:
     It stops once it has found many, because a set of all characters of a text can take hundreds of megabytes.
     """
     found: set[str] = set()
-    for start in range(0, len(text), _STEP):
-        part = "".join(set(text[start : start + _STEP]) - {*f"\n\t\r\ufe0f{_JOINERS}"})
-        found.update(filterfalse(str.isprintable, part), re.findall(_BLANK, part))
-        if len(found) > _ENOUGH:
+    for start in range(0, len(text), _CHUNK_CHARACTERS):
+        part = "".join(set(text[start : start + _CHUNK_CHARACTERS]) - {*f"\n\t\r\ufe0f{_JOINERS}"})
+        found.update(filterfalse(str.isprintable, _EMOJI.sub("", part)), re.findall(_BLANK, part))
+        if len(found) > _MAX_INVISIBLE:
             return found
     return found | {each[0] for each in _STRAY.finditer(text)}
 

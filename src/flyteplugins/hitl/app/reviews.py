@@ -34,7 +34,7 @@ from .._forms.field_type import FormattedValue, FormEntries
 from .._forms.form import Form, first_values
 from .._forms.validation import ROOT, label_from_name, validation_budget
 from .._storage.records import Item, Request, Response, canonical_json, origin_part
-from .._text import truncate
+from .._text import reveal_misleading, truncate
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
 from .inbox import inbox_query
@@ -164,7 +164,7 @@ def _short_text(form: Form, decision: JsonValue) -> str:
 def _one_line(text: str) -> str:
     """Joins the lines of a text, and shortens the result."""
     flat = " · ".join(part for part in (each.strip() for each in text[: 4 * _MAX_TITLE].splitlines()) if part)
-    return truncate(flat, _MAX_TITLE)
+    return truncate(reveal_misleading(flat), _MAX_TITLE)
 
 
 def _format_item(value: JsonValue, label: str = "") -> FormattedValue:
