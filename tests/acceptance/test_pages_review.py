@@ -623,7 +623,7 @@ def test_repeated_saves_during_a_stall_do_not_decide_the_next_item(app: LocalApp
     heading(page, 2, 4)
     save.click()
 
-    expect(page.locator("#live")).to_contain_text("your last click was ignored")
+    expect(page.locator("#live")).to_contain_text("your repeated answer was ignored")
     assert list(app.decisions(request)) == [0]
     page.clock.set_fixed_time(start + timedelta(seconds=3))
     save.click()
@@ -645,7 +645,7 @@ def test_a_repeated_key_does_not_decide_an_item_that_loads_late(app: LocalApp, p
     heading(page, 51, 51)
     page.keyboard.press("y")
 
-    expect(page.locator("#live")).to_contain_text("your last click was ignored")
+    expect(page.locator("#live")).to_contain_text("your repeated answer was ignored")
     all_kept(page)
     assert 50 not in app.decisions(request)
 

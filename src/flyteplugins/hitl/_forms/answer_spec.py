@@ -164,7 +164,7 @@ class PydanticSpec(AnswerSpec[T]):
         without_secrets = form.transform(untouched, {"secret": lambda secret: ""})
         if self._editor.exposes_a_secret(original, without_secrets):
             raise InvalidParameter(
-                "`initial` has a secret where the type allows plain values, so the form would show it. Declare that "
+                "`initial` contains a secret that the type doesn't declare, so the form would show it. Declare that "
                 "part as `SecretStr`, or leave it out."
             )
         return replace(answer, initial=ProvidedValue(value=original, json=without_secrets, untouched=untouched))

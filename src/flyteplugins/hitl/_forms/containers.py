@@ -197,7 +197,7 @@ class ObjectType(CompoundType):
             with problems.at(_EXTRAS):
                 extras = members_of(self._all_extras.parse_form(entries, at))
                 if taken := extras.keys() & {*self.members, *self._taken}:
-                    raise InvalidValue(f"The name {quoted(min(taken))} is taken. Use another one.")
+                    raise InvalidValue(f"The name {quoted(min(taken))} is taken. Use a different name.")
                 value |= extras
         problems.raise_any()
         return value

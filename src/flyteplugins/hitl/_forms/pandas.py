@@ -31,7 +31,7 @@ def table(frame: pd.DataFrame) -> FrameTable:
         )
     if any(isinstance(dtype, np.dtype) and not dtype.isnative for dtype in frame.dtypes):
         raise InvalidParameter(
-            "The data frame has a column with another byte order, which pandas can't edit. Convert it: "
+            "The data frame has a column with non-native byte order, which pandas can't edit. Convert it: "
             '`column.astype(column.dtype.newbyteorder("="))`.'
         )
     index, columns = frame.index, _columns(frame)

@@ -708,7 +708,7 @@ def map_arguments(annotation: Any, convert: Callable[[Any], Any]) -> Any:
         return Annotated[shown]
     if origin in (Union, UnionType):
         return Union[shown]  # noqa: UP007
-    return origin[shown[0] if len(shown) == 1 else shown]  # `NotRequired` and its relatives reject tuples.
+    return origin[shown[0] if len(shown) == 1 else shown]  # `NotRequired` and similar forms reject tuples.
 
 
 _CONVERTED = "flyteplugins.hitl"

@@ -51,7 +51,7 @@ class Parameters:
         self._hints: dict[str, Any] = {}
         """Without `*args` and `**kwargs`. An edit of those could replace other arguments."""
         self._read_only: set[str] = set()
-        """The arguments whose hints can't be evaluated. Edits would escape the limits in them."""
+        """The arguments whose hints can't be evaluated. Edits to them couldn't be validated."""
         for name, each in self._parameters.items():
             if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
                 hint = _resolve_hint(each.annotation, function)

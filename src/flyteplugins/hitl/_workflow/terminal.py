@@ -387,7 +387,7 @@ class Terminal:
                     return
                 before, question = self._prompted, self._only_question(keyboard)
                 if question is not before and question is not None and keyboard.line():
-                    # Someone who has waited for a reaction repeats their last answer, and may not have stopped yet.
+                    # Impatient people repeat their last answer. Don't use it for the next question.
                     keyboard.drop()
                     self._paused_until, question = time.monotonic() + _PAUSE_SECONDS, None
                 self._prompted = question

@@ -39,7 +39,10 @@ _RERUN_WARNING = (
 )
 
 _unused_starts: dict[str, bool] = {}
-"""The nonces of start records whose writes were interrupted. Their tools didn't run, so one retry can use each."""
+"""The nonces of start records whose writes were interrupted. Their tools didn't run, so one retry can use each.
+
+It's a dict because `pop` is atomic.
+"""
 
 
 class ToolCall:
@@ -255,14 +258,16 @@ class ToolCall:
         shown, prompt = options["show"], _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt
         if callable(shown) and earlier is not None and earlier.edits:
             # The edit that made the tool fail could make this function fail, too. Then nobody could correct it.
-            shown, prompt = None, f"{prompt}\n\nA person edited this call before, so it has no preview."
+            shown, prompt = None, f"{prompt}\n\nThere's no preview, because someone has already edited this call."
         elif callable(shown):
             shown = await self._apply(shown)
         attachments = [] if shown is None else list(shown) if isinstance(shown, (list, tuple)) else [shown]
         for name, value in to_stable_json(self._arguments).items():
             if invisible := await in_daemon_thread(invisible_characters, " ".join(strings_in(value))):
                 codes = ", ".join(f"U+{ord(each):04X}" for each in sorted(invisible)[:5])
-                prompt += f"\n\n**`{name}` contains invisible characters ({codes}), so it may not be what it seems.**"
+                prompt += (
+                    f"\n\n**`{name}` contains invisible characters ({codes}), so it may differ from what you see.**"
+                )
             if name not in initial["arguments"]:
                 kind = show.Text if isinstance(value, str) else show.Json
                 attachments.append(kind(value, label_from_name(name) + READ_ONLY))

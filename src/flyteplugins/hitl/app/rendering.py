@@ -92,11 +92,11 @@ def _with_visible_ends(text: str) -> str:
 
 
 def _with_warning(html: Markup) -> Markup:
-    """Adds a warning to a part of a page if it has characters that hide or reorder text. Odd spaces don't."""
+    """Adds a warning to HTML with characters that hide or reorder text. Ignores unusual spaces."""
     found = sorted(each for each in invisible_characters(html) if unicodedata.category(each) != "Zs")
     if not found:
         return html
-    warning = "The text below contains invisible characters ({}), so it may not be what it seems."
+    warning = "The text below contains invisible characters ({}), so it may differ from what you see."
     codes = ", ".join(f"U+{ord(each):04X}" for each in found[:5])
     return Markup('<p class="notice notice-info">{}</p>\n{}').format(warning.format(codes), html)
 

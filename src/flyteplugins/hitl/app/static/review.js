@@ -319,7 +319,7 @@ class Review {
       return true;
     }
     const isLate = number !== last.number && Math.abs(Date.now() - last.repeatedAt) < REPEAT_MS;
-    if (isLate) showNotice("This is the next item, so your last click was ignored.");
+    if (isLate) showNotice("This is the next item, so your repeated answer was ignored.");
     return isLate;
   }
 
