@@ -262,9 +262,10 @@ def test_items_show_a_carriage_return_that_looks_like_a_line_break(site: Site) -
 
 
 def test_the_list_of_items_does_not_reorder_text(site: Site) -> None:
-    page = site.client.get(ask(site, items=["first", "a\u202ebc"]).form_url).text
+    page = site.client.get(ask(site, items=["first", "a\u202ebc"]).form_url + "&page=1").text
 
     assert "U+202E" in page
+    assert "\u202e" not in page
 
 
 def test_partial_review_keeps_its_decisions_after_the_deadline(site: Site) -> None:

@@ -267,7 +267,7 @@ class ObjectType(CompoundType):
             if name in self.shown_members and not child.is_blank(part)
         )
         extras = tuple(
-            replace(child.format(part), label=name, key=name)
+            replace(child.format(part), label=str(name), key=name)
             for name, child, part in self.parts(value)
             if name not in self.members
         )
