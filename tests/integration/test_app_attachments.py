@@ -41,6 +41,13 @@ def test_pages_warn_about_invisible_characters(site: Site, wrap: Any, text: str,
     assert ("invisible characters" in page) is is_misleading
 
 
+@pytest.mark.parametrize(("text", "is_misleading"), [("pay 10\u200b999", True), ("a\r\nb", False)])
+def test_forms_warn_about_invisible_characters(site: Site, text: str, is_misleading: bool) -> None:
+    page = httpx.get(site.ask(data_type=dict[str, list[str]], initial={"a": [text]}).form_url).text
+
+    assert ("invisible characters" in page) is is_misleading
+
+
 def forged(site: Site, content: bytes, kind: str = "", **file: str) -> Question:
     """Asks with an attachment, and changes its record as another program might."""
     link = site.ask(show=[content])

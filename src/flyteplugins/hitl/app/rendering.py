@@ -91,14 +91,20 @@ def _with_visible_ends(text: str) -> str:
     return re.sub(r"^\s+|\s+$", lambda spaces: "␣" * len(spaces[0]), text)
 
 
-def _with_warning(html: Markup) -> Markup:
-    """Adds a warning to HTML with characters that hide or reorder text. Ignores unusual spaces."""
-    found = sorted(each for each in invisible_characters(html) if unicodedata.category(each) != "Zs")
+def _warning(text: str) -> Markup:
+    """A warning if a text has characters that hide or reorder text. Ignores unusual spaces."""
+    found = sorted(each for each in invisible_characters(text) if unicodedata.category(each) != "Zs")
     if not found:
-        return html
+        return Markup()
     warning = "The text below contains invisible characters ({}), so it may differ from what you see."
     codes = ", ".join(f"U+{ord(each):04X}" for each in found[:5])
-    return Markup('<p class="notice notice-info">{}</p>\n{}').format(warning.format(codes), html)
+    return Markup('<p class="notice notice-info">{}</p>\n').format(warning.format(codes))
+
+
+def _field_warning(field: FormField) -> Markup:
+    """Checks the texts of a form instead of its HTML, because each copy of that can take 60 MB."""
+    texts = ((each.text, each.label, *(choice.label for choice in each.choices)) for each in field.walk())
+    return _warning(" ".join(map(" ".join, texts)))
 
 
 def rounded(text: str) -> str:
@@ -149,7 +155,8 @@ _environment.filters.update(
     reveal=reveal_misleading,
     shorten=truncate,
     visible_ends=_with_visible_ends,
-    with_warning=_with_warning,
+    with_warning=lambda html: _warning(html) + html,
+    field_warning=_field_warning,
     rounded=rounded,
     bytes=format_size,
     template=_template_of,
