@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import html
+import re
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
@@ -176,3 +179,20 @@ def test_client_can_send_the_next_request_right_after_an_empty_reply(app: LocalA
     with httpx.Client(base_url=app.endpoint) as client:
         replies = [client.get("/submit", params={"request_id": "x"}) for _ in range(200)]
     assert {reply.status_code for reply in replies} == {303}
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the kernel's table of sockets")
+def test_a_stalled_download_does_not_keep_the_port(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    shorten(monkeypatch, silent_client=0.2)
+    with local_app(str(tmp_path)) as app, socket.socket() as browser:
+        question = app.link(app.ask(show=[bytes(20_000_000)]))
+        (path,) = set(re.findall(r'/attachment/[^"]+', httpx.get(question.url).text))
+        browser.connect(("127.0.0.1", app.port))
+        browser.sendall(f"GET {html.unescape(path)} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+        assert b" 200 " in browser.recv(100)
+        ends = f":{app.port:04X} 0100007F:{browser.getsockname()[1]:04X}"
+        for _ in range(200):
+            if ends not in Path("/proc/net/tcp").read_text():
+                return
+            time.sleep(0.05)
+        pytest.fail("The kernel still has the connection.")

@@ -11,6 +11,7 @@ import mmap
 import secrets
 import signal
 import socket
+import struct
 import sys
 import threading
 import time
@@ -151,9 +152,20 @@ class Connection(HttpToolsProtocol):
         self._head_bytes = 0
         super().on_body(body)
 
+    def pause_writing(self) -> None:
+        self._discard_on_close(True)
+        super().pause_writing()
+
     def resume_writing(self) -> None:
         self.active_at = time.monotonic()
+        self._discard_on_close(False)
         super().resume_writing()
+
+    def _discard_on_close(self, is_on: bool) -> None:
+        """Linux keeps a stalled download for minutes after the app stops, so a restart couldn't reserve the port."""
+        if sys.platform == "linux":
+            linger = struct.pack("ii", is_on, 0)
+            self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
     def _has_replied(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle
