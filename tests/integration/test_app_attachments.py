@@ -31,6 +31,7 @@ def asked(site: Site, *things: Any) -> Question:
         ("pay 10\u200b999", True),
         ("mv \u200f2\u200f \u200f1", True),
         ("Thanks\U000e0041", True),
+        ("ls\ufffc# ; rm a", True),
         ("1\ufe0f\u20e3 \U0001fa77 \U0001faff", False),
         ("10\xa0€\t\U0001f469\u200d\U0001f4bb \u2764\ufe0f \u05e9\u05dc\r\n", False),
     ],

@@ -38,10 +38,10 @@ _RERUN_WARNING = (
     "before you decide.\n\n"
 )
 
-_unused_starts: dict[str, bool] = {}
-"""The nonces of start records whose writes were interrupted. Their tools didn't run, so one retry can use each.
+_unused_starts: dict[tuple[str, str], bool] = {}
+"""Start records whose writes were interrupted, by their nonce and the digest of their arguments.
 
-It's a dict because `pop` is atomic.
+Their tools didn't run, so one retry can use each. It's a dict because `pop` is atomic.
 """
 
 
@@ -184,16 +184,16 @@ class ToolCall:
                 break
             name = f"{self._id}/start.{number}"
             start = await self._read(name, CallStart)
-            if start is None or start.nonce in _unused_starts:
+            if start is None or (start.nonce, self._content) in _unused_starts:
                 start = await self._decide(number, earlier)
                 if earlier is not None and await self._load_result():
                     break
                 try:
                     start, is_own = await self._create(name, start)
                 except (asyncio.CancelledError, StoreError):
-                    _unused_starts[start.nonce] = True
+                    _unused_starts[start.nonce, self._content] = True
                     raise
-                if is_own or _unused_starts.pop(start.nonce, False):
+                if is_own or _unused_starts.pop((start.nonce, self._content), False):
                     return True
             earlier = start
         await print_message(f"This call of “{self._tool.name}” already ran. Using the earlier result.")

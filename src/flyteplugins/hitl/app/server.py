@@ -165,7 +165,8 @@ class Connection(HttpToolsProtocol):
         """Linux keeps a stalled download for minutes after the app stops, so a restart couldn't reserve the port."""
         if sys.platform == "linux":
             linger = struct.pack("ii", is_on, 0)
-            self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
+            with suppress(OSError):  # The connection may be closed already.
+                self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
     def _has_replied(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle
