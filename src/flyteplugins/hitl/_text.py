@@ -15,8 +15,11 @@ from typing import TextIO
 _JOINERS = "\u200c\u200d"
 """Invisible, but some scripts and emoji need them."""
 
-_BLANK = r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]"
-"""Fillers and variation selectors, which Python considers printable."""
+_BLANK = (
+    r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\ufffc"
+    r"\U0001d159\U000e0100-\U000e01ef]"
+)
+"""Fillers, placeholders and variation selectors, which Python considers printable."""
 
 _JOINABLE = rf"[^\0-\x7f\ufe0f{_JOINERS}]"
 _STRAY = re.compile(
