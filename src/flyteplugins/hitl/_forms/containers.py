@@ -243,8 +243,7 @@ class ObjectType(CompoundType):
                 yield from child.blank(at)
             elif not child.is_blank(content[member]):
                 yield from child.entries(content[member], at)
-        extras: JsonValue = {key: part for key, part in members_of(value).items() if key not in self.members}
-        if extras and self._shows_extras:
+        if extras := self._extras_in(value):
             yield from self._all_extras.entries(extras, f"{name}.{_EXTRAS}")
 
     def blank(self, name: str) -> Iterator[Pair]:
@@ -266,12 +265,8 @@ class ObjectType(CompoundType):
             for name, child, part in self.parts(value)
             if name in self.shown_members and not child.is_blank(part)
         )
-        extras = tuple(
-            replace(child.format(part), label=str(name), key=name)
-            for name, child, part in self.parts(value)
-            if name not in self.members
-        )
-        others = [FormattedValue(label=_EXTRAS_LABEL, parts=extras)] if extras else []
+        extras = self._extras_in(value)  # As JSON, so that their names can't pass for labels.
+        others = [replace(self._all_extras.format(extras), label=_EXTRAS_LABEL)] if extras else []
         return FormattedValue(parts=(*parts, *others))
 
     def default_example(self) -> JsonValue:
@@ -301,6 +296,10 @@ class ObjectType(CompoundType):
     def _shows_extras(self) -> bool:
         """Whether extra members may be any JSON. Without a field for them, an untouched form would remove them."""
         return self.node.get("additionalProperties") in (True, {})
+
+    def _extras_in(self, value: JsonValue) -> dict[str, JsonValue]:
+        shown = members_of(value) if self._shows_extras else {}
+        return {name: part for name, part in shown.items() if name not in self.members}
 
     @property
     def _taken(self) -> Sequence[str]:
