@@ -418,8 +418,9 @@ class JsonType(TextType):
         return self.child({**self.node.schema, "additionalProperties": {}})
 
     def to_text(self, value: JsonValue) -> str:
-        # Indenting a deeply nested value can make it 100 times as long.
-        return json.dumps(value, indent=2 if _is_shallow(value) else None, ensure_ascii=False)
+        # Indenting a deeply nested value can make it 100 times as long. It also needs the slow encoder.
+        is_indented = isinstance(value, (dict, list)) and _is_shallow(value)
+        return json.dumps(value, indent=2 if is_indented else None, ensure_ascii=False)
 
     def hint(self) -> str:
         return 'JSON: text in double quotes, true, false, null, numbers, [lists] and {"objects": 1}.'
