@@ -270,6 +270,32 @@ async def test_a_retry_runs_a_tool_whose_start_was_interrupted(proxy: FaultProxy
     assert (await pay(5), paid) == ("paid", [5])
 
 
+async def test_an_interrupted_start_does_not_hide_a_later_run_with_the_same_key(proxy: FaultProxy) -> None:
+    paid: list[int] = []
+
+    def decide(event: hitl.Event[Any]) -> None:
+        body = {"request_id": event.request_id, "response_path": event.response_path, "value": {"approved": not paid}}
+        httpx.post(event.api_url, json=body, timeout=60)
+
+    @hitl.requires_approval(when=lambda amount: False, key=lambda amount: "invoice", on_asked=decide)
+    async def pay(amount: int) -> str:
+        paid.append(amount)
+        raise ConnectionError
+
+    proxy.fail(matching("PUT", "/start"), Fault.drop_reply())
+    proxy.fail(matching("PUT", "/start"), Fault.hang(60))
+    paying = asyncio.create_task(pay(5))
+    await until_stored("calls", b"started_at")
+    paying.cancel()
+    await asyncio.wait([paying])
+    proxy.clear()
+    with pytest.raises(ConnectionError):
+        await pay(6)
+
+    assert "may have run already" in await pay(5)
+    assert paid == [6]
+
+
 async def test_a_question_stays_open_while_the_store_holds_up_the_retry(
     proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -38,10 +38,10 @@ _RERUN_WARNING = (
     "before you decide.\n\n"
 )
 
-_unused_starts: dict[tuple[str, str], bool] = {}
-"""Start records whose writes were interrupted, by their nonce and the digest of their arguments.
+_unused_starts: dict[str, str] = {}
+"""The digest of the arguments for each start record whose write was interrupted, by its nonce.
 
-Their tools didn't run, so one retry can use each. It's a dict because `pop` is atomic.
+The tool didn't run, so the next call can use the record if it has the same arguments.
 """
 
 
@@ -184,17 +184,18 @@ class ToolCall:
                 break
             name = f"{self._id}/start.{number}"
             start = await self._read(name, CallStart)
-            if start is None or (start.nonce, self._content) in _unused_starts:
+            if start is None or _unused_starts.get(start.nonce) == self._content:
                 start = await self._decide(number, earlier)
                 if earlier is not None and await self._load_result():
                     break
                 try:
                     start, is_own = await self._create(name, start)
                 except (asyncio.CancelledError, StoreError):
-                    _unused_starts[start.nonce, self._content] = True
+                    _unused_starts[start.nonce] = self._content
                     raise
-                if is_own or _unused_starts.pop((start.nonce, self._content), False):
+                if is_own or _unused_starts.pop(start.nonce, None) == self._content:
                     return True
+            _unused_starts.pop(start.nonce, None)  # This call may start the tool under the next number.
             earlier = start
         await print_message(f"This call of “{self._tool.name}” already ran. Using the earlier result.")
         return False
