@@ -28,7 +28,7 @@ _STRAY = re.compile(
 """Characters that are only harmless in their usual places, such as in CRLF or an emoji."""
 
 _EMOJI = re.compile("[\U0001f300-\U0001faff]")
-"""Python considers those that are newer than itself unprintable."""
+"""Python treats emoji newer than its Unicode data as unprintable."""
 
 _CHUNK_CHARACTERS = 10_000
 _MAX_INVISIBLE = 100
@@ -89,7 +89,7 @@ def clean_line(text: str, limit: int = 0) -> str:
 
 
 def _clean_character(character: str) -> str:
-    if character == "\n" or character.isprintable() or character in _JOINERS:
+    if character == "\n" or character.isprintable() or character in _JOINERS or _EMOJI.match(character):
         return character
     return " " if character.isspace() else "\ufffd"
 
@@ -102,7 +102,7 @@ def reveal_misleading(text: str) -> str:
 def invisible_characters(text: str) -> set[str]:
     """Finds characters that readers can't see, except line breaks, tabs, and joiners in emoji and other scripts.
 
-    It stops once it has found many, because a set of all characters of a text can take hundreds of megabytes.
+    It stops early after about a hundred, because a set of all characters of a text can take hundreds of megabytes.
     """
     found: set[str] = set()
     for start in range(0, len(text), _CHUNK_CHARACTERS):

@@ -26,7 +26,6 @@ from .._core.concurrency import (
     has_flyte_loop,
     in_thread,
     run_sync,
-    with_timeout,
 )
 from .._core.settings import Settings, check_names, default_local_store
 from .._events.links import FormLink
@@ -174,7 +173,7 @@ class RequestTracker:
                 left -= step
         request_id, asked = request.request_id, (request.origin, request.question.name)
         async with self._slots.acquire():
-            # An outage also holds up the retry's own reads and writes, so it gets the full time afterward.
+            # An outage also holds up the retry's own reads and writes, so the wait starts over.
             is_down = self._is_abandoned(request_id) and not await self._is_store_up()
             with self._lock:
                 # If it was abandoned again since then, the next retry gets the full time.
@@ -197,9 +196,9 @@ class RequestTracker:
 
     async def _is_store_up(self) -> bool:
         try:
-            await with_timeout(_CLOSING_SECONDS, self._service.store.check_writable(max_age_seconds=1.0))
-        except (HitlError, asyncio.TimeoutError):
-            return False
+            await self._service.store.check_writable(max_age_seconds=1.0)
+        except HitlError as error:
+            return not isinstance(error, StoreUnavailable)  # Waiting wouldn't help with other errors.
         return True
 
     async def _close(self, request: Request) -> None:
