@@ -268,7 +268,7 @@ class ValueEditor:
         return merged
 
     def _merge_map(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
-        # Browsers change line breaks in keys. Keys that only differ in those have to come back exactly.
+        # Browsers change line breaks in keys. If two keys differ only in line breaks, compare them exactly.
         is_exact = any(len({*map(as_in_a_text_area, each)}) < len(each) for each in (original, answer))
 
         def text_of(key: Any) -> str:

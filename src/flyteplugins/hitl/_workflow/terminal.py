@@ -278,7 +278,7 @@ def parse_text(request: Request, text: str) -> object:
 _POLL_SECONDS = 0.1
 _RETRY_SECONDS = 1.0
 _PAUSE_SECONDS = 1.5  # After a question was closed elsewhere, an answer to it must not go to the next one.
-_QUICK_SECONDS = 0.5  # If an answer takes longer, people may be typing it again.
+_QUICK_SECONDS = 0.5  # If saving an answer takes longer, people may be typing it again.
 _MAX_PROMPT_LINES = 12
 _MAX_PROMPT_COLUMNS = 98
 _MAX_ANSWER_CHARACTERS = 200

@@ -36,7 +36,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
 
 
 def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
-    """Listens on any address, with less protection than `take_port`. Raises `OSError` if the port is in use."""
+    """Listens on the given address, with less protection than `take_port`. Raises `OSError` if the port is in use."""
     with ExitStack() as on_error:
         listener, reserved = on_error.enter_context(bind(host, port)), on_error.enter_context(ExitStack())
         if host == "0.0.0.0" and not _reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104

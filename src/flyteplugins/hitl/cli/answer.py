@@ -195,7 +195,7 @@ async def _prompt_and_send(
 
 
 def _drop_typed_input() -> None:
-    """What someone typed while they waited for the result must not become their correction."""
+    """Discards input typed during the wait, so that it isn't read as the correction."""
     if os.name == "posix" and sys.stdin.isatty():
         import termios  # Windows doesn't have it.
 

@@ -166,7 +166,7 @@ class Connection extends EventTarget {
     this.pause = null;
   }
 
-  // Call this before loading a page. Otherwise, each check would start over before a slow page has arrived. It doesn't
+  // Call this before loading a page. Otherwise, each check would restart a slow page load. It doesn't
   // stop for good, because the browser's Stop button leaves this page open.
   slowDown() {
     this.watch(() => LOADING_TAKES_AT_MOST_MS);
