@@ -20,6 +20,7 @@ import pytest
 from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
 from flyteplugins.hitl.app import embedded, ports
 from tests.support.cli import hitl
+from tests.support.processes import free_port
 from tests.support.sites import local_app
 from tests.support.stub_servers import endless_server
 
@@ -115,6 +116,21 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
 
     monkeypatch.setattr(webbrowser, "open", open_browser)
     assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
+
+
+def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
+    port, listen, clients = free_port(), ports.listen, []
+
+    def listen_and_connect(wanted: int | None) -> socket.socket:
+        monkeypatch.undo()
+        listener = listen(wanted)
+        clients.append(socket.create_connection(listener.getsockname()))
+        return listener
+
+    monkeypatch.setattr(ports, "listen", listen_and_connect)
+    listener, reserved = ports.take_port(port)
+    with listener, reserved, clients[0]:
+        assert listener.getsockname()[1] == port
 
 
 def test_a_script_gets_its_port_again_while_its_old_connections_are_closing(tmp_path: Path) -> None:

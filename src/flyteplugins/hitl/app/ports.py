@@ -16,14 +16,17 @@ from ..errors import AppUnavailable
 
 LOOPBACK = "127.0.0.1"
 
+_TRIES = 5
+
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
 
 
 def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     """Listens on a port on which no other user can get a browser's requests. Also returns its reservations."""
+    # A client that connects before the port is reserved makes the reservation fail, so try the preferred one again.
     # Other users can take all ports that the system would offer first.
-    for wanted in (preferred, None, *secrets.SystemRandom().sample(range(10_000, 65_536), 1000)):
+    for wanted in (*[preferred] * _TRIES, None, *secrets.SystemRandom().sample(range(10_000, 65_536), 1000)):
         with ExitStack() as unsafe:
             listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
             port = listener.getsockname()[1]
