@@ -8,7 +8,7 @@ import io
 import json
 import os
 import queue
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -251,6 +251,17 @@ async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted
     assert paid == [5]
 
 
+async def interrupt_start(call: Awaitable[object], proxy: FaultProxy) -> None:
+    """Cancels a tool call after its start record is stored, but before it learns that."""
+    proxy.fail(matching("PUT", "/start"), Fault.drop_reply())
+    proxy.fail(matching("PUT", "/start"), Fault.hang(60))
+    calling = asyncio.ensure_future(call)
+    await until_stored("calls", b"started_at")
+    calling.cancel()
+    await asyncio.wait([calling])
+    proxy.clear()
+
+
 async def test_a_retry_runs_a_tool_whose_start_was_interrupted(proxy: FaultProxy) -> None:
     paid: list[int] = []
 
@@ -259,13 +270,7 @@ async def test_a_retry_runs_a_tool_whose_start_was_interrupted(proxy: FaultProxy
         paid.append(amount)
         return "paid"
 
-    proxy.fail(matching("PUT", "/start"), Fault.drop_reply())
-    proxy.fail(matching("PUT", "/start"), Fault.hang(60))
-    paying = asyncio.create_task(pay(5))
-    await until_stored("calls", b"started_at")
-    paying.cancel()
-    await asyncio.wait([paying])
-    proxy.clear()
+    await interrupt_start(pay(5), proxy)
 
     assert (await pay(5), paid) == ("paid", [5])
 
@@ -282,13 +287,7 @@ async def test_an_interrupted_start_does_not_hide_a_later_run_with_the_same_key(
         paid.append(amount)
         raise ConnectionError
 
-    proxy.fail(matching("PUT", "/start"), Fault.drop_reply())
-    proxy.fail(matching("PUT", "/start"), Fault.hang(60))
-    paying = asyncio.create_task(pay(5))
-    await until_stored("calls", b"started_at")
-    paying.cancel()
-    await asyncio.wait([paying])
-    proxy.clear()
+    await interrupt_start(pay(5), proxy)
     with pytest.raises(ConnectionError):
         await pay(6)
 
