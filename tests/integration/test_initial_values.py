@@ -185,6 +185,23 @@ def test_an_unchanged_model_keeps_data_that_is_not_serialized(cls: type[Score]) 
     assert got._source == "page 0.123456"
 
 
+class Release(BaseModel, extra="allow"):
+    name: str
+    __pydantic_extra__: dict[str, date] = Field(init=False)
+
+
+def test_a_form_keeps_and_checks_extra_fields_that_have_a_type() -> None:
+    value = {"name": "3.1", "freeze": date(2027, 1, 4)}
+    assert send_unchanged(Release, value) == Release.model_validate(value)
+
+    event = ask(Release, value)
+    with pytest.raises(AssertionError, match="is not a date"):
+        FilledForm(event).type({"value.~extras": '{"freeze": "soon"}'}).send()
+    FilledForm(event).type({"value.~extras": '{"freeze": "2027-01-11"}'}).send()
+
+    assert event.wait().model_extra == {"freeze": date(2027, 1, 11)}
+
+
 def test_an_edit_only_changes_its_own_field() -> None:
     value = score()
     assert value.doubled == 0.246912

@@ -43,6 +43,7 @@ from .validation import (
     is_same,
     join_words,
     parse_items,
+    parse_parts,
     read_json,
     sorted_json,
     validation_budget,
@@ -193,12 +194,12 @@ class ObjectType(CompoundType):
                         continue
                     at = nested_name(at, GIVEN)
                 value[member] = child.parse_form(entries, at)
-        if self._shows_extras and (entries.one(at := f"{name}.{_EXTRAS}") or "").strip():
+        if self._allows_extras and (entries.one(at := f"{name}.{_EXTRAS}") or "").strip():
             with problems.at(_EXTRAS):
                 extras = members_of(self._all_extras.parse_form(entries, at))
                 if taken := extras.keys() & {*self.members, *self._taken}:
                     raise InvalidValue(f"The name {quoted(min(taken))} is taken. Use a different name.")
-                value |= extras
+                value |= parse_parts(extras.items(), self._extra.parse_part)
         problems.raise_any()
         return value
 
@@ -221,7 +222,7 @@ class ObjectType(CompoundType):
                 parsed[name] = child.node["default"]
         count_values(sum(size for name, size in self._default_sizes.items() if name not in content))
         for name in (each for each in content if each not in self.members):
-            if self.node.get("additionalProperties") in (False, None) or name in self._taken:
+            if not self._allows_extras or name in self._taken:
                 problems.add(f"There is no such field. Use {self._names}.", (name,))
                 continue
             with problems.at(name):
@@ -254,7 +255,7 @@ class ObjectType(CompoundType):
         for name, child in self.shown_members.items():
             at = context.inside(name, (*context.path, name), child.node.label)
             members.append(optional_field(child, at) if self._is_optional(name) else child.field(at))
-        if self._shows_extras and context.entries.one(name := f"{context.name}.{_EXTRAS}") is not None:
+        if self._allows_extras and context.entries.one(name := f"{context.name}.{_EXTRAS}") is not None:
             at = replace(context, name=name, path=(*context.path, _EXTRAS), label=_EXTRAS_LABEL, is_required=False)
             members.append(self._all_extras.field(at))
         return self.build_field(context, kind="object", members=tuple(members))
@@ -293,13 +294,15 @@ class ObjectType(CompoundType):
         return self.child({"type": "object"})
 
     @property
-    def _shows_extras(self) -> bool:
-        """Whether extra members may be any JSON. Without a field for them, an untouched form would remove them."""
-        return self.node.get("additionalProperties") in (True, {})
+    def _allows_extras(self) -> bool:
+        """Whether extra members are allowed. Without a field for them, an untouched form would remove them."""
+        return self.node.get("additionalProperties") not in (False, None)
 
     def _extras_in(self, value: JsonValue) -> dict[str, JsonValue]:
-        shown = members_of(value) if self._shows_extras else {}
-        return {name: part for name, part in shown.items() if name not in self.members}
+        shown = members_of(value) if self._allows_extras else {}
+        return {
+            name: part for name, part in shown.items() if name not in self.members and not self._extra.has_secret(part)
+        }
 
     @property
     def _taken(self) -> Sequence[str]:
