@@ -347,6 +347,31 @@ async def test_an_interrupted_question_is_closed_although_other_work_uses_the_st
     await polling
 
 
+async def test_a_loop_of_short_waits_gets_the_result_of_a_slow_validator(proxy: FaultProxy) -> None:
+    started, may_finish, stopped = asyncio.Semaphore(0), asyncio.Event(), []
+
+    async def validate(hours: int) -> None:
+        started.release()
+        try:
+            await may_finish.wait()
+        except asyncio.CancelledError:
+            stopped.append(hours)
+            raise
+
+    event = await hitl.new_event.aio("hours", int, validate=validate)
+    body = {"request_id": event.request_id, "response_path": event.response_path, "value": 3}
+    await asyncio.to_thread(httpx.post, event.api_url, json=body, timeout=60)
+    for _ in range(2):
+        waiting = asyncio.create_task(event.wait.aio())
+        await started.acquire()
+        waiting.cancel()
+        await asyncio.wait([waiting])
+    may_finish.set()
+
+    assert await event.wait.aio() == 3
+    assert (stopped, started.locked()) == ([3], True), "only the first call is stopped, and there is no third"
+
+
 async def test_an_iterator_that_a_retry_would_show_as_empty_is_rejected(proxy: FaultProxy) -> None:
     with pytest.raises(hitl.errors.InvalidParameter, match="Pass a list"):
         await hitl.new_event.aio("delete", bool, show={"files": map(str, range(3))})

@@ -159,7 +159,7 @@ def _for_future(work: Callable[..., object], error: BaseException) -> BaseExcept
     return wrapper
 
 
-def _ignore_error(task: asyncio.Future[Any]) -> None:
+def ignore_error(task: asyncio.Future[Any]) -> None:
     """Keeps asyncio from logging the error of a task whose caller was canceled."""
     if not task.cancelled():
         task.exception()
@@ -171,7 +171,7 @@ async def with_timeout(seconds: float, call: Awaitable[T]) -> T:
         async with asyncio.timeout(seconds):
             return await call
     task = asyncio.ensure_future(call)
-    task.add_done_callback(_ignore_error)
+    task.add_done_callback(ignore_error)
     try:
         await asyncio.wait((task,), timeout=seconds)
     except asyncio.CancelledError:
@@ -310,7 +310,7 @@ class BackgroundLoop:
 
         def start() -> None:
             started.append(task := asyncio.create_task(call()))
-            task.add_done_callback(_ignore_error)
+            task.add_done_callback(ignore_error)
             task.add_done_callback(lambda _: finished.set_result(None))
 
         loop.call_soon_threadsafe(start)

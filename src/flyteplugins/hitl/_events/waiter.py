@@ -18,7 +18,7 @@ from datetime import datetime
 from functools import partial
 from typing import Any, TypeVar
 
-from .._core.concurrency import BackgroundLoop, Slots, background, jitter, store_loop, wait_for_event
+from .._core.concurrency import BackgroundLoop, Slots, background, ignore_error, jitter, store_loop, wait_for_event
 from .._core.settings import Settings
 from .._storage.records import Request, Response, origin_part
 from ..errors import FieldError, HitlError, StoreUnavailable
@@ -151,8 +151,7 @@ class Waiter:
                     return response
                 if check is not None and validating is None:
                     validating = asyncio.create_task(self._validate(wait, check))
-                    # If the question is closed first, nobody needs the error, so asyncio shouldn't report it.
-                    validating.add_done_callback(lambda task: task.cancelled() or task.exception())
+                    validating.add_done_callback(ignore_error)  # The question may be closed first.
                 elif validating is not None and validating.done():
                     validating.result()  # Raises the error of the author's function.
                 # After an accepted answer, read again in case the store briefly reported its verdict as missing.

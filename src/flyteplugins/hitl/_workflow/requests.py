@@ -21,7 +21,7 @@ from pydantic import BaseModel, JsonValue
 from pydantic_core import PydanticSerializationError, to_json, to_jsonable_python
 
 from .._content import Retry, store_attachments
-from .._core.concurrency import Slots, background, check_obstore, in_daemon_thread, in_thread
+from .._core.concurrency import Slots, background, check_obstore, ignore_error, in_daemon_thread, in_thread
 from .._core.event import Event, Labels
 from .._core.settings import Settings
 from .._core.types import UNSET, Outcome, Status
@@ -88,6 +88,8 @@ class WaitableRequest(Generic[T]):
     interval: float
     validate: Validate | None
     _final_status: Status | None = None
+    _interrupted: str | None = None  # The nonce of the answer whose validation was canceled.
+    _validation: asyncio.Task[Sequence[FieldError]] | None = None
 
     @property
     def request(self) -> Request:
@@ -119,7 +121,7 @@ class WaitableRequest(Generic[T]):
     async def _response(self) -> Response:
         # An event from before a fork would wait for answers that this process can't see.
         await check_obstore()
-        check = self._errors if self.request.question.is_validated else None
+        check = self._check if self.request.question.is_validated else None
         response = await self.runtime.outcome(self.request, self.interval, check)
         self._final_status = Status(response.status)
         response = await self._without_invalid_decisions(response)
@@ -173,6 +175,28 @@ class WaitableRequest(Generic[T]):
             for number in invalid:
                 decisions[int(number)] = None
         return found
+
+    async def _check(self, response: Response) -> Sequence[FieldError]:
+        """Validates an answer during a wait.
+
+        Canceling the wait stops the validation, because the caller may close what the function uses. If the caller then
+        waits again, it may do so in a loop of short waits. So the second validation continues from wait to wait.
+        """
+        if self._interrupted != response.nonce:
+            try:
+                return await self._errors(response)
+            except asyncio.CancelledError:
+                self._interrupted, self._validation = response.nonce, None
+                raise
+        task = self._validation
+        if task is None or task.cancelled() or task.get_loop() is not asyncio.get_running_loop():
+            task = self._validation = asyncio.create_task(self._errors(response))
+            task.add_done_callback(ignore_error)
+        try:
+            return await asyncio.shield(task)
+        except Exception:
+            self._validation = None
+            raise
 
     async def _errors(self, response: Response) -> Sequence[FieldError]:
         """Validates an answer with the Python type, which may be stricter than its schema, and the user's function."""
