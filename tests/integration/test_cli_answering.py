@@ -16,6 +16,7 @@ from pydantic import BaseModel, SecretStr
 
 from flyteplugins.hitl import Channel, Event, Upload, requires_approval
 from tests.support.cli import COMMAND, cli_environment, hitl, terminal_command
+from tests.support.pages import Page
 from tests.support.proxies import fault_proxy
 from tests.support.sites import Asker, Question, local_app
 from tests.support.stores import RunningStore, read_objects
@@ -193,6 +194,27 @@ def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
     requires_approval(pay, timeout_seconds=0.01)(5)
     assert "declined" in requires_approval(pay, on_asked=answer)(5000)
     assert ["may be new to you" in each for each in errors] == [True, True]
+
+
+def test_a_long_argument_does_not_hide_the_rest_of_an_outcome(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
+    events: list[Event[Any]] = []
+    edited = {"approved": True, "arguments": {"invoices": [0] * 1000, "payee": "Globex"}}
+
+    def answer(event: Event[Any]) -> None:
+        events.append(event)
+        hitl("answer", event.request_id, json.dumps(edited), store=local_store)
+
+    @requires_approval(on_asked=answer, timeout_seconds=60)
+    def pay(invoices: list[int], payee: str) -> None:
+        assert payee == "Globex"
+
+    pay([1, 2], "Acme")
+
+    text = Page(httpx.get(events[0].form_url, timeout=60).text).text
+    assert ("DecisionRun" in text, "Globex" in text.partition("Only the first")[0]) == (True, True)
 
 
 @pytest.mark.parametrize("given", ["zzzz", "../keys"])
