@@ -9,6 +9,7 @@ import json
 import os
 import queue
 from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -102,6 +103,19 @@ async def test_the_next_run_asks_an_interrupted_question(
 
     assert (await event.status.aio(), event.deadline) == ("pending", None)
     await asyncio.to_thread(process.exit)
+
+
+@pytest.mark.parametrize("step", ["before storing", "storing", "printing"])
+async def test_a_restart_finds_a_question_that_was_asked_on_the_second_try(
+    step: str, proxy: FaultProxy, tmp_path: Path
+) -> None:
+    ask = partial(hitl.new_event.aio, "approval", hitl.Approval, prompt="Deploy?", timeout_seconds=None)
+    with entered(task_context(tmp_path)):
+        await interrupt(step, proxy)
+        await (await ask()).cancel.aio("The second try.")
+
+    with entered(task_context(tmp_path)):
+        assert (await (await ask()).cancel.aio("The restart.")).comment == "The second try."
 
 
 @pytest.mark.parametrize("folder", ["/responses/", "/00000000.json", "/00000001.json"])

@@ -11,7 +11,7 @@ import json
 import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import AsyncExitStack, nullcontext
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
@@ -365,7 +365,7 @@ async def create_event(
         place = question.name, key, turn
         return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
 
-    async with runtime.asking(origin, question.name):
+    async with runtime.asking(origin, question.name), AsyncExitStack() as on_error:
         endpoint = None
         if items or show is not None or table is not None:
             # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
@@ -374,7 +374,11 @@ async def create_event(
                 partial(_with_content, runtime.service, retry, question, items, show, table)
             )
         fingerprint = question.fingerprint()
-        occurrence = 1 if key is not None else attempt.count(origin.action, question.name, fingerprint)
+        occurrence = 1
+        if key is None:
+            occurrence = attempt.count(origin.action, question.name, fingerprint)
+            # If the caller tries again, it must get the question that a restart would look for.
+            on_error.callback(attempt.undo_count, occurrence, origin.action, question.name, fingerprint)
         if endpoint is None:
             endpoint = await retry(find_endpoint)
         # A script may run for months and ask with one key after another, so it looks up each of them.
@@ -418,6 +422,7 @@ async def create_event(
         except asyncio.CancelledError:
             runtime.abandon(request, event)
             raise
+        on_error.pop_all()
     if response is None and runtime.notifier is not None:
         runtime.notifier.notify(link, addresses, reminder)
         if callback is not None:
