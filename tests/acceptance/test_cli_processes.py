@@ -108,15 +108,15 @@ def test_answers_that_the_workflow_validates(tmp_path: Path) -> None:
     assert log.read_text().split() == ["60", "50", "30"]
 
 
-@pytest.mark.parametrize("has_browser", [True, False])
+@pytest.mark.parametrize(("page", "has_browser"), [("form", True), ("form", False), ("inbox", True)])
 def test_open_starts_the_browser_or_prints_the_link(
-    has_browser: bool, local_store: str, monkeypatch: pytest.MonkeyPatch
+    page: str, has_browser: bool, local_store: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asker, opened = Asker(local_store), list[str]()
     request = asker.ask()
 
     def open_browser(url: str) -> bool:
-        assert "token" not in url  # Other users can see it.
+        assert "?" not in url  # Other users can see it.
         if sys.platform == "linux" and os.getuid() == 0:  # Only root can act as one of them.
             assert (
                 subprocess.run(["curl", "--silent", "--include", url], user="nobody", capture_output=True).stdout == b""
@@ -126,9 +126,11 @@ def test_open_starts_the_browser_or_prints_the_link(
 
     monkeypatch.setattr(webbrowser, "open", open_browser)
 
-    done = hitl("open", request.request_id, store=asker.store, FLYTE_HITL_ENDPOINT="https://hitl.example.org")
+    command = ["open", request.request_id] if page == "form" else ["inbox", "--open"]
+    done = hitl(*command, store=asker.store, FLYTE_HITL_ENDPOINT="https://hitl.example.org")
 
-    assert opened[0].startswith(f"https://hitl.example.org/form/{request.request_id}?token=")
+    path = f"form/{request.request_id}?token=" if page == "form" else "?inbox=all."
+    assert opened[0].startswith(f"https://hitl.example.org/{path}")
     assert (done.code, done.lines) == (0, [] if has_browser else opened)
 
 

@@ -316,18 +316,13 @@ async def link(session: Session, request_id: str, endpoint: str | None) -> None:
 async def open_(session: Session, request_id: str, endpoint: str | None) -> None:
     """Open a question's form in your browser."""
     request = await find_request(session, request_id)
-    url = await _form_url(session, request, endpoint)
-    is_open = await open_link(url)
-    if session.output.as_json:
-        session.output.print_json({"request_id": request.request_id, "url": url, "is_open": is_open})
-    elif not is_open:
-        session.output.note("Could not open a browser. Open this link:")
-        session.output.print(url)
+    await _open_in_browser(session, await _form_url(session, request, endpoint), request_id=request.request_id)
 
 
 @command("inbox", "flyte hitl inbox --endpoint https://hitl.example.org")
+@click.option("--open", "in_browser", is_flag=True, help="Open the page in your browser instead.")
 @_endpoint_option
-async def inbox(session: Session, endpoint: str | None) -> None:
+async def inbox(session: Session, in_browser: bool, endpoint: str | None) -> None:
     """Print the link to the page with all open questions.
 
     Anyone with the link can answer all of them.
@@ -335,7 +330,19 @@ async def inbox(session: Session, endpoint: str | None) -> None:
     requests = (await open_requests(session.service, _MAX_MATCHES)).requests
     address = await _app_address(session, [each.origin.run for each in requests], endpoint)
     url = f"{address}/?" + urlencode({"inbox": (await session.service.links()).inbox_key(ALL_RUNS)})
-    session.output.result({"url": url}, url)
+    if in_browser:
+        await _open_in_browser(session, url)
+    else:
+        session.output.result({"url": url}, url)
+
+
+async def _open_in_browser(session: Session, url: str, **details: str) -> None:
+    is_open = await open_link(url)
+    if session.output.as_json:
+        session.output.print_json({**details, "url": url, "is_open": is_open})
+    elif not is_open:
+        session.output.note("Could not open a browser. Open this link:")
+        session.output.print(url)
 
 
 async def _form_url(session: Session, request: Request, endpoint: str | None) -> str:
