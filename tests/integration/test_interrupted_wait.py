@@ -265,6 +265,31 @@ async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted
     assert paid == [5]
 
 
+async def test_a_repeat_stays_declined_if_the_first_result_was_recorded_after_all(
+    proxy: FaultProxy, tmp_path: Path
+) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False, timeout_seconds=0.1, on_timeout=True)
+    async def pay(amount: int) -> str:
+        paid.append(amount)
+        return "paid"
+
+    with entered(task_context(tmp_path)):
+        proxy.fail(matching("PUT", "/result"), Fault.drop_reply())
+        proxy.fail(matching("PUT", "/result"), Fault.hang(60))
+        paying = asyncio.create_task(pay(5))
+        await until_stored("calls", b"finished_at")
+        paying.cancel()
+        await asyncio.wait([paying])
+        proxy.clear()
+        declined = await pay(5)
+    with entered(task_context(tmp_path)):
+        assert [await pay(5), await pay(5)] == ["paid", declined]
+
+    assert paid == [5]
+
+
 async def interrupt_start(call: Awaitable[object], proxy: FaultProxy) -> None:
     """Cancels a tool call after its start record is stored, but before it learns that."""
     proxy.fail(matching("PUT", "/start"), Fault.drop_reply())
@@ -407,7 +432,7 @@ async def test_a_restart_does_not_read_all_questions_again_if_one_read_is_refuse
 async def test_a_restart_finds_the_result_of_a_call_that_the_agent_retried(proxy: FaultProxy, tmp_path: Path) -> None:
     paid: list[int] = []
 
-    @hitl.requires_approval(when=lambda amount: False)
+    @hitl.requires_approval(when=lambda amount: False, timeout_seconds=0.1)
     async def pay(amount: int) -> None:
         paid.append(amount)
 
@@ -420,5 +445,7 @@ async def test_a_restart_finds_the_result_of_a_call_that_the_agent_retried(proxy
         await pay(5)
     with entered(task_context(tmp_path)):
         await pay(5)
+        with pytest.raises(hitl.Declined, match="may have run already"):  # The agent replays both of its steps.
+            await pay(5)
 
     assert paid == [5]

@@ -54,6 +54,7 @@ class ToolCall:
     - `asked`: a person was asked, so no rule may approve the call anymore.
     - `start.N` and `result`: the tool was started for the Nth time, and has finished.
     - `failed`: the call failed before the tool started. The agent's next identical call was a retry of it.
+    - `retried`: the call was interrupted, and the agent's retry took its number.
     - `warned`: the call's question says that it may have run already.
 
     Attributes:
@@ -66,6 +67,7 @@ class ToolCall:
         self._may_have_run = False
         self._needs_person = False
         self._was_asked = False
+        self._was_retried = False
         self._repeats: list[int] = []  # The numbers of later calls that this one has taken. See `_find_number`.
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
@@ -88,15 +90,21 @@ class ToolCall:
         except (asyncio.CancelledError, StoreError):
             # The caller's retry takes this call's place. Otherwise, a restart wouldn't find its result.
             self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
+            self._attempt.interrupted_calls.add((self._content, self._occurrence))
             self._give_back_numbers()
+            self._was_retried = False
             raise
         finally:
-            if self._repeats:  # An agent that replays its recorded steps makes the repeat, too.
+            if self._repeats or self._was_retried:  # An agent that replays its recorded steps makes the repeat, too.
                 self._attempt.repeated_calls.add(self._content)
 
     async def _start(self) -> inspect.BoundArguments | None:
         self._links = await self._retry(self._runtime.service.links)
         await self._find_number()
+        if (self._content, self._occurrence) in self._attempt.interrupted_calls:
+            await self._create(f"{self._id}/retried", Record(nonce=new_nonce()))
+        else:
+            self._was_retried = await self._has(self._id, "retried")
         try:
             return self._bound if await self._prepare_and_claim() else None
         except Declined as declined:
@@ -201,12 +209,11 @@ class ToolCall:
         return False
 
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
-        self._may_have_run = earlier is not None or self._content in self._attempt.uncertain_calls
-        if self._content in self._attempt.repeated_calls:
-            # A question that was asked without the warning must stay the same, or its answer would be lost.
-            if not await self._has(self._id, "asked"):
-                await self._create(f"{self._id}/warned", Record(nonce=new_nonce()))
-            self._may_have_run |= await self._has(self._id, "warned")
+        is_uncertain = self._content in self._attempt.uncertain_calls
+        # A question must keep its text after a restart, with or without the warning, or its answer would be lost.
+        if is_uncertain or (self._content in self._attempt.repeated_calls and not await self._has(self._id, "asked")):
+            await self._create(f"{self._id}/warned", Record(nonce=new_nonce()))
+        self._may_have_run = earlier is not None or await self._has(self._id, "warned")
         decided_by, request_id = await self._decider(), None
         edits: dict[str, Any] = {}
         if decided_by == "person":
