@@ -217,12 +217,11 @@ def parse_value(form: Form, value: object) -> JsonValue:
 
 def invalid_answer(problems: Sequence[ValidationProblem]) -> InvalidAnswer:
     # The sender chooses some names in a path, and each error repeats them.
-    return InvalidAnswer(
-        *(
-            FieldError(field=_shorten(format_path((ROOT, *each.path)), _MAX_PATH_CHARACTERS), reason=each.reason)
-            for each in problems
-        )
-    )
+    def field_of(problem: ValidationProblem) -> str:
+        steps = (str(step)[:_MAX_PATH_CHARACTERS] for step in problem.path)
+        return _shorten(format_path((ROOT, *steps)), _MAX_PATH_CHARACTERS)
+
+    return InvalidAnswer(*(FieldError(field=field_of(each), reason=each.reason) for each in problems))
 
 
 UNTHROTTLED_ANSWERS = 100
