@@ -202,6 +202,30 @@ def test_a_form_keeps_and_checks_extra_fields_that_have_a_type() -> None:
     assert event.wait().model_extra == {"freeze": date(2027, 1, 11)}
 
 
+@dataclass
+class Shifts:
+    title: str
+    starts: set[datetime]
+    notes: frozenset[str]
+
+
+def test_an_edit_does_not_change_the_members_of_a_set() -> None:
+    start = datetime(2026, 7, 1, 0, 30, tzinfo=ZoneInfo("Europe/Berlin"))
+
+    got = send_edited(Shifts, Shifts("July", {start}, frozenset({"two\r\nlines"})), {"value.title": "Summer"})
+
+    assert ([each.tzinfo for each in got.starts], got.notes) == ([start.tzinfo], {"two\r\nlines"})
+
+
+def test_a_set_can_get_a_secret_but_not_start_with_one() -> None:
+    event = ask(set[tuple[str, SecretStr | None]], {("db", None)})
+    answer_with_json(event, [["db", "hunter2"]])
+    assert event.wait() == {("db", SecretStr("hunter2"))}
+
+    with pytest.raises(InvalidParameter, match="secret in a set"):
+        ask(set[tuple[str, SecretStr]], {("db", SecretStr("hunter2"))})
+
+
 def test_an_edit_only_changes_its_own_field() -> None:
     value = score()
     assert value.doubled == 0.246912

@@ -167,6 +167,10 @@ class PydanticSpec(AnswerSpec[T]):
                 "`initial` contains a secret that the type doesn't declare, so the form would show it. Declare that "
                 "part as `SecretStr`, or leave it out."
             )
+        if form.takes_secrets and self._editor.has_secret_in_a_set(original):
+            raise InvalidParameter(
+                "`initial` has a secret in a set. Forms don't show secrets, so it would be lost. Use a list or a dict."
+            )
         return replace(answer, initial=ProvidedValue(value=original, json=without_secrets, untouched=untouched))
 
     def with_fallback(self, value: object) -> Self:

@@ -164,6 +164,17 @@ class ValueEditor:
         self.to_json(value, collect)
         return found
 
+    def has_secret_in_a_set(self, value: Any) -> bool:
+        found: list[Any] = []
+
+        def collect(part: Any) -> Any:
+            if isinstance(part, _SETS):
+                found.extend(self.secrets_in(part))
+            return None if isinstance(part, (float, *_SETS)) else part
+
+        self.to_json(value, collect)
+        return bool(found)
+
     def exposes_a_secret(self, value: Any, shown: JsonValue) -> bool:
         """Whether the JSON for a form has a secret of the value, because the type doesn't declare it as one."""
 
@@ -212,12 +223,19 @@ class ValueEditor:
         if isinstance(original, _SETS) and isinstance(answer, _SETS):
             if edits.is_raw:
                 return answer
-            known = {self._exact(part): part for part in original}
-            parts = original if baseline is answer else [known.get(self._exact(part), part) for part in answer]
+            parts = original if baseline is answer else self._own_members(original, answer)
             return _container_like(original, [self.copy(part) for part in parts])
         if isinstance(original, _SEQUENCES) and isinstance(as_python(answer), _SEQUENCES):
             return self._merge_list(original, baseline, as_python(answer), edits, path)
         return self._merge_leaf(original, baseline, answer, edits, path)
+
+    def _own_members(self, original: Collection[Any], answer: Collection[Any]) -> list[Any]:
+        """Returns the members of a set, with the author's own in place of those that look the same in a form."""
+        exact, alike = ({text(part): part for part in original} for text in (self._exact, self._text))
+        return [
+            exact.get(self._exact(part), part if self.secrets_in(part) else alike.get(self._text(part), part))
+            for part in answer
+        ]
 
     def _merge_leaf(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.
