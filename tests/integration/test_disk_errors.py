@@ -180,11 +180,15 @@ def no_space(*_: object, **__: object) -> None:
     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
 
-async def test_the_folder_of_the_store_is_created_once_there_is_room(
-    store: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("code", [errno.ENOSPC, errno.ESTALE])
+async def test_the_folder_of_the_store_is_created_once_the_disk_works(
+    code: int, store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    with monkeypatch.context() as full:
-        full.setattr(Path, "mkdir", no_space)
+    def fail(*_: object, **__: object) -> None:
+        raise OSError(code, os.strerror(code))
+
+    with monkeypatch.context() as broken:
+        broken.setattr(Path, "mkdir", fail)
         asking = asyncio.ensure_future(hitl.new_event.aio("first", data_type=int))
         await asyncio.wait({asking}, timeout=0.2)
 
