@@ -28,9 +28,14 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     # Other users can take all ports that the system would offer first.
     for wanted in (*[preferred] * _TRIES, None, *secrets.SystemRandom().sample(range(10_000, 65_536), 1000)):
         with ExitStack() as unsafe:
-            listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
-            port = listener.getsockname()[1]
-            is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
+            try:
+                listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
+                port = listener.getsockname()[1]
+                is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
+            except OSError as error:
+                if error.errno != errno.EADDRINUSE:
+                    raise
+                continue
             # Another user may have had the port since the last run, and browsers would reuse those connections.
             if is_reserved and (port != preferred or not _has_foreign_sockets(port)):
                 unsafe.pop_all()
@@ -57,8 +62,7 @@ def _reserve_ipv4(listener: socket.socket, reserved: ExitStack) -> bool:
         return True
     # In sandboxes that imitate Linux, this may fail for every port.
     with socket.socket() as unshared, ExitStack() as trial:
-        unshared.bind((LOOPBACK, 0))
-        unshared.listen()
+        unshared.bind((LOOPBACK, 0))  # It doesn't listen, because another user could make the trial fail by connecting.
         return not _bind_next_to(unshared, trial, LOOPBACK)
 
 
