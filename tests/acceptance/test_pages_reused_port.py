@@ -140,6 +140,20 @@ def test_a_program_that_keeps_the_connection_until_a_restart_gets_no_token(app: 
     assert question.wait() == "for the app alone"
 
 
+def test_the_list_of_a_review_waits_for_a_proof(app: LocalApp, browser: Browser) -> None:
+    link = app.link(app.review(["one"], bool))
+    body = {"request_id": link.request_id, "token": link.token, "decisions": [{"items": [0], "value": True}]}
+    httpx.post(f"{link.endpoint}/review/progress", json=body, timeout=60).raise_for_status()
+    with browser.new_context() as context:
+        page = context.new_page()
+        page.goto(f"{link.url}&page=1")
+        app.stop()
+        with stranger(app.port, b"{}") as calls:
+            page.locator("#review-send").click()
+            expect(page.locator("#live")).to_contain_text("wasn’t sent")
+    assert not [call for call in calls if link.token in call]
+
+
 def test_the_links_of_an_old_outcome_page_wait_for_a_proof(app: LocalApp, browser: Browser) -> None:
     request = app.ask()
     app.answer(request, True)

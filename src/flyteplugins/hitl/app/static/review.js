@@ -60,7 +60,11 @@ class Review {
     this.queue.flush();
     await this.show(this.number, { isQuiet: true });
     this.queue.report();
-    setInterval(() => { if (!document.hidden && !(connection.isLost && IS_LOCAL)) this.refresh(); }, REFRESH_EVERY_MS);
+    // One at a time. On a slow store, they would take all of the browser's connections, and hold up the decisions.
+    for (;;) {
+      await new Promise((resolve) => { setTimeout(resolve, REFRESH_EVERY_MS); });
+      if (!document.hidden && !(connection.isLost && IS_LOCAL)) await this.refresh().catch(reportError);
+    }
   }
 
   listen() {
@@ -122,7 +126,7 @@ class Review {
     let progress;
     try {
       await connection.check();
-      const reply = await fetch(this.address("progress", { known: this.seen }), { cache: "no-store" });
+      const reply = await fetch(this.address("progress", { known: this.seen }), { cache: "no-store", signal: AbortSignal.timeout(60_000) });
       if (!reply.ok) throw new Error(String(reply.status));
       progress = await reply.json();
     } catch {
@@ -557,4 +561,5 @@ function summaryOf(entries) {
 }
 
 const reviewRoot = document.getElementById("review");
-if (reviewRoot && document.getElementById("review-body")) new Review(reviewRoot);
+if (document.getElementById("review-body")) new Review(reviewRoot);
+else if (reviewRoot) sendOnce(document.getElementById("review-submit"), connection);
