@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal
 import pytest
 from flyte.io import File
 from playwright.sync_api import Page, expect
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, SecretStr
 
 from flyteplugins.hitl import Upload
 from tests.support.browser import Watched, accepted, accessibility_faults, check_accessible, hold, send, wait_until_held
@@ -137,6 +137,29 @@ def test_drop_a_file(app: LocalApp, page: Page) -> None:
     send(page)
     expect(accepted(page)).to_be_visible()
     assert Path(request.wait().scan.path).read_bytes() == PDF
+
+
+class Signature(BaseModel):
+    note: str
+    key: SecretStr
+    scan: File
+
+
+def test_pasted_text_is_neither_uploaded_nor_changed(app: LocalApp, page: Page) -> None:
+    def is_pasted(label: str, text: str) -> Any:
+        return page.get_by_label(label).evaluate(
+            """(field, [clipboardData, text]) => {
+                clipboardData.setData("text/plain", text);
+                const options = { clipboardData, bubbles: true, cancelable: true };
+                return field.dispatchEvent(new ClipboardEvent("paste", options));
+            }""",
+            [transfer(page, "image.png", "image/png", PNG), text],
+        )
+
+    app.open(page, app.ask(Signature))
+
+    assert [is_pasted("Note", "a\nb"), is_pasted("Key", "a\n"), is_pasted("Key", "a\nb")] == [True, True, False]
+    expect(page.locator("#live")).to_contain_text("line breaks")
 
 
 def test_paste_an_image(app: LocalApp, page: Page) -> None:

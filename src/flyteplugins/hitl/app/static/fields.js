@@ -62,5 +62,12 @@ document.addEventListener("submit", (event) => {
   wrong.reportValidity();
 }, true);
 
+// Browsers would turn the line breaks into spaces, and nobody could see that.
+document.addEventListener("paste", (event) => {
+  if (event.target.type !== "password" || !/[\r\n]/.test(event.clipboardData.getData("text/plain").trim())) return;
+  event.preventDefault();
+  showNotice("Nothing was pasted, because a secret can’t have line breaks in this form.", null, "error");
+});
+
 const answerForm = document.querySelector("form.answer[data-question]");
 if (answerForm) searchLongLists(answerForm);

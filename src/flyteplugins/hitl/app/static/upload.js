@@ -250,7 +250,9 @@ function catchFiles(form) {
     const files = event.clipboardData.files;
     const inField = event.target instanceof Element && event.target.closest("[data-upload]");
     const field = inField || form.querySelector("[data-upload]");
-    if (!files.length || !field) return;
+    // Office programs copy text together with a picture of it.
+    const isText = !inField && event.clipboardData.types.includes("text/plain") && event.target.matches?.("input, textarea");
+    if (!files.length || !field || isText) return;
     event.preventDefault();
     take(field, files);
   });
