@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import multiprocessing
+import os
 import socket
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import cli
+from tests.support.fork_server import run_python
 from tests.support.sites import LocalApp
 from tests.support.stores import read_objects
 
@@ -102,6 +104,33 @@ def test_asking_works_if_the_parent_only_imported_the_package(tmp_path: Path) ->
     assert found.pop("new_event").startswith("EventTimedOut: Nobody answered")
     assert found.pop("new_event.aio").startswith("Event(name='child'")
     assert found == {"edit": "7", "edit.aio": "7", "review": "[True]", "review.aio": "[True]"}
+
+
+WORKER = """
+import multiprocessing, threading
+import flyteplugins.hitl as hitl
+
+def ask_later():
+    threading.main_thread().join()
+    print(hitl.edit(1, "later", timeout_seconds=0.1, on_timeout=7), flush=True)
+
+def work():
+    hitl.new_event("left open", data_type=int)
+    threading.Thread(target=ask_later).start()
+
+multiprocessing.get_context("fork").Process(target=work).start()
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux forks by default.")
+def test_a_worker_ends_like_a_script_after_its_last_thread(tmp_path: Path) -> None:
+    store = tmp_path / "store"
+    environment = {**os.environ, "HOME": str(tmp_path), "FLYTE_HITL_STORE": str(store)}
+
+    ended = run_python("-c", WORKER, environment=environment, check=True)
+
+    assert ended.stdout.splitlines()[-1] == "7"
+    assert b"run_ended" in b"".join(read_objects(f"{store}/responses").values())
 
 
 KILLED = """

@@ -7,6 +7,7 @@ import atexit
 import contextlib
 import hashlib
 import logging
+import multiprocessing
 import os
 import sys
 import threading
@@ -60,6 +61,8 @@ _MAX_EXTRA_SECONDS = 60.0
 
 _CLOSING_SECONDS = 5.0
 _CLOSING_CONDITIONS_SECONDS = 120.0
+
+_EXIT_THREAD = "flyteplugins-hitl-exit"
 
 
 class RequestTracker:
@@ -280,6 +283,8 @@ class ProcessRuntime(Runtime):
         self._process = os.getpid()
         self._inboxes: set[str] = set()
         atexit.register(self._end)
+        if multiprocessing.parent_process() is not None:
+            threading.Thread(target=self._end_with_worker, name=_EXIT_THREAD, daemon=False).start()
 
     # Showing questions and waiting
 
@@ -449,6 +454,15 @@ class ProcessRuntime(Runtime):
             return self._app
 
     # Exiting
+
+    def _end_with_worker(self) -> None:
+        """Takes the place of `atexit`, which the forked workers of `multiprocessing` may skip."""
+        while others := [
+            each for each in threading.enumerate() if each.is_alive() and not each.daemon and each.name != _EXIT_THREAD
+        ]:
+            others[0].join()
+        atexit.unregister(self._end)
+        self._end()
 
     def _end(self) -> None:
         if os.getpid() != self._process:
