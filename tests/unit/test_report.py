@@ -111,6 +111,16 @@ async def test_other_users_cannot_read_a_local_report(service: Service, in_task:
 
 
 @pytest.mark.asyncio
+async def test_a_report_loses_its_links_if_others_take_over_its_folder(service: Service, in_task: Path) -> None:
+    link = await link_to(service)
+    await show_in_report(link, None)
+
+    in_task.parent.parent.chmod(0o777)
+
+    assert link.token not in tab()
+
+
+@pytest.mark.asyncio
 @pytest.mark.parametrize("mode", [0o777, 0o775])
 async def test_no_report_is_written_if_others_can_replace_its_folder(
     service: Service, in_task: Path, mode: int, monkeypatch: pytest.MonkeyPatch

@@ -265,6 +265,8 @@ async def show_in_report(link: FormLink, response: Response | None) -> None:
         return  # Others could read the report, or replace it with a link to one of this user's files.
 
     def content() -> str:
+        if folder is not None and not _protect_report(folder):
+            return ""  # The temporary folder was cleaned up in the meantime.
         return _template("report.html").render(sections=list(attempt.sections.values()))
 
     tab = flyte.report.get_tab(REPORT_TAB)
