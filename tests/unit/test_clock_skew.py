@@ -78,6 +78,22 @@ async def test_a_task_with_a_slow_clock_sets_the_right_deadline(store_url: str) 
     assert timedelta(seconds=110) < request.deadline - SystemClock().now() < timedelta(seconds=125)
 
 
+async def test_a_task_on_a_paused_machine_sets_the_right_deadline(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("flyteplugins.hitl._storage.store._RETRY_SECONDS", 0)
+    store, clock = Store.at(local_store), WrongClock(minutes=0)
+    task = Service(store, clock=StoreClock(store, clock))
+    await task.links()
+    # A pause also stops the monotonic clock, so nothing shows the jump.
+    monkeypatch.setattr("flyteplugins.hitl._storage.store._STEP_SECONDS", 3600)
+    clock.set(minutes=-5)
+
+    request = await create_request(task, question(int), timeout_seconds=120)
+
+    assert await machine(local_store, 0).status(request) == "pending"
+
+
 async def test_correcting_a_clock_does_not_close_a_question_early(store_url: str) -> None:
     store, clock = Store.at(store_url), WrongClock(minutes=-5)
     app = Service(store, clock=StoreClock(store, clock))

@@ -141,6 +141,8 @@ class Service:
         origin_id = links.origin_id(origin.to_bytes())
         known = await (earlier or RequestHistory()).of(origin_id, lambda: self.requests_of(origin))
         process = process_lock() if self.locks_process and origin.is_unique_to_process() else None
+        if timeout_seconds is not None and isinstance(self.clock, StoreClock):
+            self.clock.expire()  # A deadline never moves, so it needs a fresh measurement.
         abandoned: str | None = None
         for generation in itertools.count():
             identity = identity_of(

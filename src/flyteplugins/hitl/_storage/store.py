@@ -328,12 +328,16 @@ class StoreClock:
         self._store = store
         self._machine = machine or SystemClock()
         self._difference = timedelta()
-        self._next_sync = -math.inf
+        self._last_sync = self._next_sync = -math.inf
         self._lead = self._lead_now()
         self._is_known = False
 
     def now(self) -> datetime:
         return self._machine.now() + self._difference - self._step_since(self._lead)
+
+    def expire(self) -> None:
+        """Makes the next `sync` measure, unless one just did. A paused VM falls behind without a visible jump."""
+        self._next_sync = min(self._next_sync, self._last_sync + _RETRY_SECONDS)
 
     async def sync(self, *, is_required: bool = False) -> None:
         """Measures the difference to the store's clock, unless that was done in the last five minutes.
@@ -351,7 +355,8 @@ class StoreClock:
         if time.monotonic() < self._next_sync and not must_measure:
             return
         # Before the first `await`, so that concurrent calls don't all measure.
-        self._next_sync = time.monotonic() + _RETRY_SECONDS
+        self._last_sync = time.monotonic()
+        self._next_sync = self._last_sync + _RETRY_SECONDS
         try:
             async with store_slot():
                 await (self._measure() if must_measure else with_timeout(_MEASURE_SECONDS, self._measure()))
