@@ -226,6 +226,14 @@ def test_a_set_can_get_a_secret_but_not_start_with_one() -> None:
         ask(set[tuple[str, SecretStr]], {("db", SecretStr("hunter2"))})
 
 
+def test_a_validator_may_return_a_numpy_bool() -> None:
+    event = ask(list[int], [1], validate=lambda hours: (np.array(hours) > 0).all())
+    answer_with_json(event, [0])
+    answer_with_json(event, [2])
+
+    assert event.wait() == [2]
+
+
 def test_an_edit_only_changes_its_own_field() -> None:
     value = score()
     assert value.doubled == 0.246912

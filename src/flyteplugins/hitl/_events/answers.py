@@ -19,6 +19,7 @@ from .._core.concurrency import in_daemon_thread, in_thread, jitter
 from .._core.types import Channel
 from .._forms.field_type import FormEntries
 from .._forms.form import Form
+from .._forms.python_values import as_python
 from .._forms.validation import ROOT, InvalidValue, ValidationProblem, format_path, label_from_name, too_long
 from .._storage.objects import RETRY_PAUSES
 from .._storage.records import (
@@ -482,9 +483,9 @@ async def run_validator(validate: Validate, value: object) -> tuple[FieldError, 
 
 
 def _returned_errors(result: object) -> Sequence[FieldError]:
-    if result is None or result is True:
+    if result is None or as_python(result) is True:
         return ()
-    if result is False:
+    if as_python(result) is False:
         return (FieldError(field="value", reason=NO_REASON),)
     problem = ""
     if isinstance(result, (str, list, tuple, Mapping)):
