@@ -217,6 +217,13 @@ def test_a_long_argument_does_not_hide_the_rest_of_an_outcome(
     assert ("DecisionRun" in text, "Globex" in text.partition("Only the first")[0]) == (True, True)
 
 
+def test_the_confirmation_shows_the_start_of_a_large_dict(local_store: str) -> None:
+    request = Asker(local_store).ask(dict[str, list[int]])
+    value = {f"shop {number}": [1] for number in range(1000)}
+
+    assert "shop 0" in hitl("answer", request.request_id, json.dumps(value), store=local_store).output
+
+
 @pytest.mark.parametrize("given", ["zzzz", "../keys"])
 def test_unknown_questions(given: str, local_store: str) -> None:
     Asker(local_store).ask()

@@ -458,10 +458,10 @@ class Form:
 def first_values(value: JsonValue, budget: Iterator[int]) -> JsonValue:
     """The beginning of a value, with one part for each number that the budget has left."""
     if isinstance(value, dict):
-        # Members count before their parts, so that a long list can't hide a decision or a tag that follows it.
-        members = {name: each for name, each in value.items() if next(budget, None) is not None}
-        shortened = {name: first_values(each, budget) for name, each in members.items()}
-        return {name: each for name, each in shortened.items() if each or not members[name]}
+        # Single values go first, so that a long list can't hide a decision or a tag that follows it.
+        names = sorted(value, key=lambda name: isinstance(value[name], (dict, list)))
+        kept = {name: first_values(value[name], budget) for name in names if next(budget, None) is not None}
+        return {name: kept[name] for name in value if name in kept}
     if isinstance(value, list):
         return [first_values(each, budget) for each in value if next(budget, None) is not None]
     return value
