@@ -321,6 +321,16 @@ def test_a_call_that_was_repeated_after_its_rule_failed_runs_once(
     assert bank.paid == [50]
 
 
+def test_a_repeated_call_only_needs_one_warning(attempt: Attempt) -> None:
+    bank = Bank(when=failing_rule([hitl.Invalid("Not yet.")], needs_person=False))
+    with answers({"refund": True}) as asked:
+        for calls in (2, 4):
+            with attempt():
+                for _ in range(calls):
+                    bank.refund("A", 50)
+    assert len(asked) == 1
+
+
 def test_a_call_that_was_repeated_after_its_argument_was_rejected_runs_once(attempt: Attempt) -> None:
     errors, paid = [ValueError("Unknown account.")], []
 
