@@ -7,7 +7,6 @@ import atexit
 import contextlib
 import hashlib
 import logging
-import multiprocessing
 import os
 import sys
 import threading
@@ -17,6 +16,8 @@ from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent import futures
 from functools import partial
+from multiprocessing import get_start_method, parent_process
+from multiprocessing.util import Finalize
 from typing import TYPE_CHECKING, Any
 
 from .._core.concurrency import (
@@ -283,8 +284,10 @@ class ProcessRuntime(Runtime):
         self._process = os.getpid()
         self._inboxes: set[str] = set()
         atexit.register(self._end)
-        if multiprocessing.parent_process() is not None:
-            threading.Thread(target=self._end_with_worker, name=_EXIT_THREAD, daemon=False).start()
+        if sys.version_info < (3, 13) and parent_process() is not None and get_start_method() != "spawn":
+            # These workers skip `atexit`. They run finalizers, and then wait for their threads.
+            ending = threading.Thread(target=self._end_after_threads, name=_EXIT_THREAD, daemon=False)
+            Finalize(None, ending.start, exitpriority=0)
 
     # Showing questions and waiting
 
@@ -455,13 +458,11 @@ class ProcessRuntime(Runtime):
 
     # Exiting
 
-    def _end_with_worker(self) -> None:
-        """Takes the place of `atexit`, which the forked workers of `multiprocessing` may skip."""
+    def _end_after_threads(self) -> None:
         while others := [
             each for each in threading.enumerate() if each.is_alive() and not each.daemon and each.name != _EXIT_THREAD
         ]:
             others[0].join()
-        atexit.unregister(self._end)
         self._end()
 
     def _end(self) -> None:
