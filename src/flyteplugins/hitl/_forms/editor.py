@@ -230,11 +230,12 @@ class ValueEditor:
         return self._merge_leaf(original, baseline, answer, edits, path)
 
     def _own_members(self, original: Collection[Any], answer: Collection[Any]) -> list[Any]:
-        """Returns the members of a set, with the author's own in place of those that look the same in a form."""
-        exact, alike = ({text(part): part for part in original} for text in (self._exact, self._text))
+        """Returns the members of the answer, using the original for each one that looks unchanged."""
+        own, sent = ({self._exact(part): part for part in each} for each in (original, answer))
+        alike = {self._text(part): part for text, part in own.items() if text not in sent}
         return [
-            exact.get(self._exact(part), part if self.secrets_in(part) else alike.get(self._text(part), part))
-            for part in answer
+            own.get(text, part) if text in own or self.secrets_in(part) else alike.pop(self._text(part), part)
+            for text, part in zip(map(self._exact, answer), answer, strict=True)
         ]
 
     def _merge_leaf(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
