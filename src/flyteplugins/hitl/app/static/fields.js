@@ -1,6 +1,8 @@
 // Adds a search box to long lists of choices, and checks fields that the browser skips.
 "use strict";
 
+const ONE_LINE = "This field takes one line, so nothing was pasted. Remove the line breaks, and paste it again.";
+
 function searchLongLists(form) {
   for (const field of form.querySelectorAll("[data-searchable]")) {
     const select = field.querySelector("select");
@@ -62,11 +64,13 @@ document.addEventListener("submit", (event) => {
   wrong.reportValidity();
 }, true);
 
-// Browsers would turn the line breaks into spaces, and nobody could see that.
+// Browsers silently replace line breaks with spaces, except at the end.
 document.addEventListener("paste", (event) => {
-  if (event.target.type !== "password" || !/[\r\n]/.test(event.clipboardData.getData("text/plain").trim())) return;
-  event.preventDefault();
-  showNotice("Nothing was pasted, because a secret can’t have line breaks in this form.", null, "error");
+  if (event.target.type !== "password") return;
+  if (/[\r\n][^\r\n]/.test(event.clipboardData.getData("text/plain"))) {
+    event.preventDefault();
+    showNotice(ONE_LINE, null, "error");
+  } else if (document.getElementById("live").textContent === ONE_LINE) hideNotice();
 });
 
 const answerForm = document.querySelector("form.answer[data-question]");
