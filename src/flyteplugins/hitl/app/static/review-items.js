@@ -4,6 +4,11 @@
 const ITEMS_AT_ONCE = 50;
 const MAX_BATCHES = 24;
 
+// Without a timeout, one request that hangs would stop all polling.
+function readFresh(address) {
+  return fetch(address, { cache: "no-store", signal: AbortSignal.timeout(120_000) });
+}
+
 class ReviewItems extends Map {
   constructor(count, addressOf, changed) {
     super();
@@ -50,7 +55,7 @@ class ReviewItems extends Map {
   async fetch(start) {
     await connection.check();
     const { version } = this;
-    const reply = await fetch(this.addressOf({ start, count: ITEMS_AT_ONCE }), { cache: "no-store" });
+    const reply = await readFresh(this.addressOf({ start, count: ITEMS_AT_ONCE }));
     if (!reply.ok) throw new Error(String(reply.status));
     for (const item of (await reply.json()).items) this.set(item.number, { ...item, version });
     this.starts = [...this.starts.filter((each) => each !== start), start];

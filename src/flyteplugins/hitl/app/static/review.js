@@ -60,7 +60,7 @@ class Review {
     this.queue.flush();
     await this.show(this.number, { isQuiet: true });
     this.queue.report();
-    // One at a time. On a slow store, they would take all of the browser's connections, and hold up the decisions.
+    // Poll one request at a time. On a slow store, overlapping polls would use up the browser's connections.
     for (;;) {
       await new Promise((resolve) => { setTimeout(resolve, REFRESH_EVERY_MS); });
       if (!document.hidden && !(connection.isLost && IS_LOCAL)) await this.refresh().catch(reportError);
@@ -126,7 +126,7 @@ class Review {
     let progress;
     try {
       await connection.check();
-      const reply = await fetch(this.address("progress", { known: this.seen }), { cache: "no-store", signal: AbortSignal.timeout(60_000) });
+      const reply = await readFresh(this.address("progress", { known: this.seen }));
       if (!reply.ok) throw new Error(String(reply.status));
       progress = await reply.json();
     } catch {
