@@ -364,8 +364,8 @@ def _open_folder(folder: LocalFolder) -> LocalStore | None:
     try:
         return folder.open()
     except ERRORS as error:
-        # At this point, a read-only disk usually means that the path is wrong.
-        if is_disk_full(error) or _errno_of(error) in {*_TRANSIENT_DISK_ERRORS} - {errno.EROFS}:
+        code = _errno_of(error)
+        if code in _TRANSIENT_DISK_ERRORS and code != errno.EROFS:  # Here, a read-only disk means a wrong path.
             return None  # Each read tries again, so this is an outage like any other.
         reason = "It is a file." if isinstance(error, FileExistsError) else _first_line(error)
         raise InvalidParameter(

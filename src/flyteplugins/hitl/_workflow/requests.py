@@ -179,8 +179,8 @@ class WaitableRequest(Generic[T]):
     async def _check(self, response: Response) -> Sequence[FieldError]:
         """Validates an answer during a wait.
 
-        Canceling the wait stops the validation, because the caller may close what the function uses. If the caller then
-        waits again, it may do so in a loop of short waits. So the second validation continues from wait to wait.
+        Canceling the wait stops the validation, because the caller may close what the function uses. But the caller may
+        also be polling with short waits, so the second validation keeps running between them.
         """
         if self._interrupted != response.nonce:
             try:
