@@ -239,7 +239,8 @@ class TestUnion:
         assert type(answer.get("2026-01-31T00:00:00Z")) is datetime
 
     @pytest.mark.parametrize(
-        "data_type", [Union[str, UUID], Union[Colour, str], Union[str, SecretStr], Union[Item, Tree]]
+        "data_type",
+        [Union[str, UUID], Union[Colour, str], Union[str, SecretStr], Union[Item, Tree], list[date] | list[str]],
     )
     def test_rejects_ambiguous_types(self, data_type: Any) -> None:
         with pytest.raises(UnsupportedType, match="can't be told apart"):

@@ -200,6 +200,7 @@ class AnswerSchema(GenerateJsonSchema):
             for part in self._parts(answer, set()):
                 self._check_files_and_secrets(part)
                 self._check_json_text(part)
+                self._check_lists(part)
             for part in subschemas({"anyOf": [answer, *self.definitions.values()]}):
                 self._check_upload_limits(part)
             # Python can't put lists and dicts into a set, and classes decide which of their objects are equal.
@@ -224,6 +225,14 @@ class AnswerSchema(GenerateJsonSchema):
         if members := schema.get("anyOf") or schema.get("oneOf"):
             return [each for member in members for each in self._variants(member)]
         return [] if schema.get("type") == "null" else [schema]
+
+    def _check_lists(self, union: Schema) -> None:
+        """Checks that the texts in one list of a union can't be read as those of another, such as dates."""
+        lists = [each["items"] for each in self._variants(union) if isinstance(each.get("items"), dict)]
+        texts = [each for items in lists for each in self._variants(items) if each.get("type") == "string"]
+        if len(lists) > 1:
+            by_format = {each.get("format"): each for each in texts if not {"enum", "const"} & each.keys()}
+            _check_union([*by_format.values()])
 
     def _check_recursion(self, union: Schema) -> None:
         """Without a tag, each type is tried. If several contain the union again, the work doubles with each level."""
@@ -357,6 +366,8 @@ class AnswerSchema(GenerateJsonSchema):
                 raise UnsupportedType(
                     f"Pydantic can't read `Literal[{option}]` from JSON. Derive the enum from `str` or `int`, too."
                 )
+            if isinstance(option, int) and not -(2**63) <= option < 2**63:
+                raise UnsupportedType(f"Pydantic can't read `Literal[{option}]` from JSON. Use a string.")
         return super().literal_schema(schema)
 
     def bytes_schema(self, schema: Any) -> Schema:
