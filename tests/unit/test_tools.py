@@ -321,14 +321,14 @@ def test_a_call_that_was_repeated_after_its_rule_failed_runs_once(
     assert bank.paid == [50]
 
 
-def test_a_repeated_call_only_needs_one_warning(attempt: Attempt) -> None:
-    bank = Bank(when=failing_rule([hitl.Invalid("Not yet.")], needs_person=False))
-    with answers({"refund": True}) as asked:
-        for calls in (2, 4):
+def test_each_replayed_repeat_needs_its_own_approval(attempt: Attempt) -> None:
+    bank = Bank(when=failing_rule([hitl.Invalid("Not yet.")] * 2, needs_person=False))
+    with answers({"refund": in_turn(True, False)}):
+        for _ in range(2):
             with attempt():
-                for _ in range(calls):
+                for _ in range(3):
                     bank.refund("A", 50)
-    assert len(asked) == 1
+    assert bank.paid == [50, 50]
 
 
 def test_a_call_that_was_repeated_after_its_argument_was_rejected_runs_once(attempt: Attempt) -> None:

@@ -221,8 +221,6 @@ class ToolCall:
             event = await self._ask(number, earlier)
             request_id, self._was_asked = event.request_id, True
             decided_by, edits = await self._wait(event)
-            if self._may_have_run:  # The person was warned and agreed, so later calls follow the rules again.
-                self._attempt.repeated_calls.discard(self._content)
         now = to_stable_json(self._arguments)
         self._changes = {name: value for name, value in now.items() if self._is_edited(name)}
         return CallStart(
