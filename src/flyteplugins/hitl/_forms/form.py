@@ -461,7 +461,7 @@ def first_values(value: JsonValue, budget: Iterator[int]) -> JsonValue:
         # Single values go first, so that a long list can't hide a decision or a tag that follows it.
         names = sorted(value, key=lambda name: isinstance(value[name], (dict, list)))
         kept = {name: first_values(value[name], budget) for name in names if next(budget, None) is not None}
-        return {name: kept[name] for name in value if name in kept}
+        return {name: kept[name] for name in value if name in kept and (kept[name] or not value[name])}
     if isinstance(value, list):
         return [first_values(each, budget) for each in value if next(budget, None) is not None]
     return value
