@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent import futures
 from functools import partial
 from multiprocessing import get_start_method, parent_process
-from multiprocessing.util import Finalize
+from multiprocessing.util import Finalize, is_exiting
 from typing import TYPE_CHECKING, Any
 
 from .._core.concurrency import (
@@ -287,7 +287,10 @@ class ProcessRuntime(Runtime):
         if sys.version_info < (3, 13) and parent_process() is not None and get_start_method() != "spawn":
             # These workers skip `atexit`. They run finalizers, and then wait for their threads.
             ending = threading.Thread(target=self._end_after_threads, name=_EXIT_THREAD, daemon=False)
-            Finalize(None, ending.start, exitpriority=0)
+            if is_exiting():
+                ending.start()
+            else:
+                Finalize(None, ending.start, exitpriority=0)
 
     # Showing questions and waiting
 
