@@ -246,6 +246,13 @@ class TestUnion:
         with pytest.raises(UnsupportedType, match="can't be told apart"):
             AnswerForm(data_type)
 
+    def test_a_list_of_text_may_come_first(self) -> None:
+        assert AnswerForm(list[str] | list[date]).get(["2026-01-31"]) == ["2026-01-31"]
+
+    def test_rejects_a_mix_of_small_and_huge_numbers(self) -> None:
+        with pytest.raises(UnsupportedType, match="huge numbers"):
+            AnswerForm(Literal[1, 9223372036854775808])
+
 
 class TestTaggedUnion:
     answer = AnswerForm(Pet)

@@ -227,10 +227,10 @@ class AnswerSchema(GenerateJsonSchema):
         return [] if schema.get("type") == "null" else [schema]
 
     def _check_lists(self, union: Schema) -> None:
-        """Checks that the texts in one list of a union can't be read as those of another, such as dates."""
+        """Rejects unions such as `list[date] | list[str]`, in which pydantic would read plain text as another type."""
         lists = [each["items"] for each in self._variants(union) if isinstance(each.get("items"), dict)]
         texts = [each for items in lists for each in self._variants(items) if each.get("type") == "string"]
-        if len(lists) > 1:
+        if len(lists) > 1 and texts and "format" in texts[0]:
             by_format = {each.get("format"): each for each in texts if not {"enum", "const"} & each.keys()}
             _check_union([*by_format.values()])
 
@@ -366,8 +366,8 @@ class AnswerSchema(GenerateJsonSchema):
                 raise UnsupportedType(
                     f"Pydantic can't read `Literal[{option}]` from JSON. Derive the enum from `str` or `int`, too."
                 )
-            if isinstance(option, int) and not -(2**63) <= option < 2**63:
-                raise UnsupportedType(f"Pydantic can't read `Literal[{option}]` from JSON. Use a string.")
+        if len({-(2**63) <= option < 2**63 for option in schema["expected"] if type(option) is int}) > 1:
+            raise UnsupportedType("Pydantic can't read a `Literal` with both small and huge numbers. Use strings.")
         return super().literal_schema(schema)
 
     def bytes_schema(self, schema: Any) -> Schema:
