@@ -266,7 +266,7 @@ async def show_in_report(link: FormLink, response: Response | None) -> None:
 
     def content() -> str:
         if folder is not None and not _protect_report(folder):
-            return ""  # Another user may have replaced the folder since then.
+            return ""  # Another user may have replaced the folder since the last check.
         return _template("report.html").render(sections=list(attempt.sections.values()))
 
     tab = flyte.report.get_tab(REPORT_TAB)

@@ -233,10 +233,15 @@ class ValueEditor:
         """Returns the members of the answer, using the original for each one that looks unchanged."""
         own, sent = ({self._exact(part): part for part in each} for each in (original, answer))
         alike = {self._text(part): part for text, part in own.items() if text not in sent}
-        return [
-            own.get(text, part) if text in own or self.secrets_in(part) else alike.pop(self._text(part), part)
-            for text, part in zip(map(self._exact, answer), answer, strict=True)
-        ]
+        members = []
+        for part in answer:
+            if (text := self._exact(part)) in own:
+                members.append(own[text])
+            elif self.secrets_in(part):  # A person has typed it.
+                members.append(part)
+            else:
+                members.append(alike.pop(self._text(part), part))
+        return members
 
     def _merge_leaf(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         # Forms never show secrets, so an empty field means “unchanged”.

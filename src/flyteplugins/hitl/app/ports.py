@@ -49,7 +49,7 @@ def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
         listener, reserved = on_error.enter_context(bind(host, port)), on_error.enter_context(ExitStack())
         if host == "0.0.0.0" and not _reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
             raise OSError("another program has this port on [::1], where browsers look for `localhost` first")
-        if sys.platform == "linux":  # Otherwise, its closed connections would keep `take_port` off the port.
+        if sys.platform == "linux":  # Lets `take_port` reuse the port while old connections are still closing.
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         on_error.pop_all()
         return listener, reserved

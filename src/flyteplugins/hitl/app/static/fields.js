@@ -1,7 +1,7 @@
 // Adds a search box to long lists of choices, and checks fields that the browser skips.
 "use strict";
 
-const ONE_LINE = "This field takes one line, so nothing was pasted. Remove the line breaks, and paste it again.";
+const ONE_LINE_NOTICE = "Nothing was pasted, because this field takes only one line. Remove the line breaks and try again.";
 
 function searchLongLists(form) {
   for (const field of form.querySelectorAll("[data-searchable]")) {
@@ -69,8 +69,8 @@ document.addEventListener("paste", (event) => {
   if (event.target.type !== "password") return;
   if (/[\r\n][^\r\n]/.test(event.clipboardData.getData("text/plain"))) {
     event.preventDefault();
-    showNotice(ONE_LINE, null, "error");
-  } else if (document.getElementById("live").textContent === ONE_LINE) hideNotice();
+    showNotice(ONE_LINE_NOTICE, null, "error");
+  } else if (document.getElementById("live").textContent === ONE_LINE_NOTICE) hideNotice();
 });
 
 const answerForm = document.querySelector("form.answer[data-question]");
