@@ -145,6 +145,28 @@ def test_categories_that_differ_by_a_space_stay_different(browser: Browser) -> N
         assert table.result["city"].tolist() == ["Paris "]
 
 
+def test_typing_picks_a_choice_by_its_whole_name(browser: Browser) -> None:
+    moods = pd.Categorical(["good"], categories=["negative", "neutral", "good"])
+    with open_table(pd.DataFrame({"mood": moods, "ok": [True]})) as table:
+        with watched_page(browser, table.app.endpoint) as watched:
+            watched.page.clock.set_fixed_time("2026-01-01T00:00:00Z")  # A pause would start a new search.
+            load(watched.page, table)
+            type_into(watched.page, 0, 0, "neu")
+            type_into(watched.page, 0, 1, "no")
+            sent(watched.page, table)
+        assert table.result.iloc[0].tolist() == ["neutral", False]
+
+
+def test_an_incomplete_date_is_not_sent_as_the_old_one(table: EditedTable, page: Page) -> None:
+    go(page, 1, DAY)
+    press(page, "Enter", "Backspace")
+
+    page.get_by_role("button", name="Send answer").click()
+
+    expect(cell(page, 1, DAY)).to_have_attribute("aria-invalid", "true")
+    assert table.app.is_open(table.request)
+
+
 def test_type_into_cells(table: EditedTable, page: Page) -> None:
     typed: list[tuple[int, str, object]] = [
         (ORDER, "-42", -42),

@@ -4,12 +4,14 @@ import { HINTS, read, show } from "./table-cells.js";
 
 const DAY = /^[0-9]{4}-[0-9]{2}-[0-9]{2}$/;
 const LOCAL_MOMENT = /^[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,3})?)?$/;
+const SEARCH_PAUSE_MS = 1000;
 
 export class CellEditor {
   // `content` is the cell's text, or "" if typing replaces it. `isTyping` is true if a typed key follows.
   constructor(column, content, { label, describedBy, isTyping }) {
     this.column = column;
     this.content = content;
+    this.typed = { text: "", at: 0 };
     this.field = this.made(isTyping);
     this.field.classList.add("table-field");
     this.field.setAttribute("aria-label", label);
@@ -21,6 +23,8 @@ export class CellEditor {
   get isChoice() { return this.field instanceof HTMLSelectElement; }
 
   get text() {
+    // The browser doesn't reveal a partial date. This text marks the cell as invalid, so nobody sends the old value.
+    if (this.field.validity.badInput) return "Invalid date";
     if (this.field.type === "datetime-local") return this.field.value.replace("T", " ");
     const isUnchanged = this.field.value === this.content.replace(/\r\n?/g, "\n"); // A text area only has "\n".
     return isUnchanged ? this.content : this.field.value;
@@ -28,7 +32,7 @@ export class CellEditor {
 
   // Why the column doesn't accept the typed text, or "".
   get fault() {
-    if (this.field.validity.badInput) return "The date is incomplete.";
+    if (this.field.validity.badInput) return "The date or time is incomplete, or doesn’t exist.";
     const found = read(this.column, this.text);
     return this.text !== this.content && "reason" in found ? found.reason : "";
   }
@@ -80,11 +84,25 @@ export class CellEditor {
   begin(key) {
     this.field.focus({ preventScroll: true });
     if (this.isChoice) {
-      const found = [...this.field.options].find((option) => key && option.text.toLowerCase().startsWith(key.toLowerCase()));
-      if (found) this.field.value = found.value;
+      this.search(key);
     } else if (!this.field.type.startsWith("date")) {
       this.field.setSelectionRange(this.content.length, this.content.length);
     }
+  }
+
+  // Selects the choice that starts with the recent keys, and returns whether the key is one of them.
+  // The browser's own search would miss the key that opened the list.
+  search(key) {
+    const text = (Date.now() - this.typed.at < SEARCH_PAUSE_MS ? this.typed.text : "") + key;
+    if (!this.isChoice || [...key].length !== 1 || text === " ") return false;
+    this.typed = { text, at: Date.now() };
+    const options = [...this.field.options];
+    const exact = String(read(this.column, text).value ?? text);
+    const found = options.find((option) => option.value === exact)
+      ?? options.find((option) => option.text.toLowerCase() === text.toLowerCase())
+      ?? options.find((option) => option.text.toLowerCase().startsWith(text.toLowerCase()));
+    if (found) this.field.value = found.value;
+    return true;
   }
 
   // Inserts a line break. Enter alone finishes the cell.

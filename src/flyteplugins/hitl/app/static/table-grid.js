@@ -268,7 +268,7 @@ export class Grid {
     const { text, fault } = editor;
     this.editor = null;
     this.cellElement(index, column)?.classList.remove("is-editing");
-    if (!isCancelled && !editor.field.validity.badInput) this.model.type(row, column, text);
+    if (!isCancelled) this.model.type(row, column, text);
     if (!isCancelled && fault) this.announce(fault);
     this.render(true);
     if (focus) this.focus();

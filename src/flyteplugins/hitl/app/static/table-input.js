@@ -39,7 +39,7 @@ export class GridInput {
     else if (event.key === "Enter" && event.altKey) this.grid.editor.breakLine();
     else if (event.key === "Enter") this.finishAndGo(index + (event.shiftKey ? -1 : 1), column);
     else if (event.key === "Tab") this.finishAndGo(...this.neighbor(event.shiftKey));
-    else return;
+    else if (event.ctrlKey || event.metaKey || !this.grid.editor.search(event.key)) return;
     event.preventDefault();
     event.stopPropagation();
   }
