@@ -429,7 +429,10 @@ async def test_a_restart_does_not_read_all_questions_again_if_one_read_is_refuse
     assert sum("prefix=" in path and "requests" in path for _, path in proxy.requests[seen:]) == 1
 
 
-async def test_a_restart_finds_the_result_of_a_call_that_the_agent_retried(proxy: FaultProxy, tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_interrupted_again", [False, True])
+async def test_a_restart_finds_the_result_of_a_call_that_the_agent_retried(
+    is_interrupted_again: bool, proxy: FaultProxy, tmp_path: Path
+) -> None:
     paid: list[int] = []
 
     @hitl.requires_approval(when=lambda amount: False, timeout_seconds=0.1)
@@ -444,6 +447,11 @@ async def test_a_restart_finds_the_result_of_a_call_that_the_agent_retried(proxy
         await asyncio.wait([paying])
         await pay(5)
     with entered(task_context(tmp_path)):
+        if is_interrupted_again:
+            paying = asyncio.create_task(pay(5))
+            await asyncio.sleep(0)
+            paying.cancel()
+            await asyncio.wait([paying])
         await pay(5)
         with pytest.raises(hitl.Declined, match="may have run already"):  # The agent replays both of its steps.
             await pay(5)

@@ -63,14 +63,14 @@ class Attempt:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
         uncertain_calls: The hashes of tool calls that were started before, but have no result.
-        interrupted_calls: The hash and number of each tool call that was interrupted before its tool started.
+        interrupted_calls: A nonce for each tool call that was interrupted before it started, by its hash and number.
         repeated_calls: The hashes of tool calls that took the place of their retry in an earlier attempt.
     """
 
     earlier: RequestHistory = field(default_factory=RequestHistory)
     sections: dict[str, str] = field(default_factory=dict)
     uncertain_calls: set[str] = field(default_factory=set)
-    interrupted_calls: set[tuple[str, int]] = field(default_factory=set)
+    interrupted_calls: dict[tuple[str, int], str] = field(default_factory=dict)
     repeated_calls: set[str] = field(default_factory=set)
     is_report_outdated: bool = False
     is_saving_report: bool = False

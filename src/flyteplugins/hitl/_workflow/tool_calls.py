@@ -90,7 +90,7 @@ class ToolCall:
         except (asyncio.CancelledError, StoreError):
             # The caller's retry takes this call's place. Otherwise, a restart wouldn't find its result.
             self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
-            self._attempt.interrupted_calls.add((self._content, self._occurrence))
+            self._attempt.interrupted_calls.setdefault((self._content, self._occurrence), new_nonce())
             self._give_back_numbers()
             self._was_retried = False
             raise
@@ -101,8 +101,9 @@ class ToolCall:
     async def _start(self) -> inspect.BoundArguments | None:
         self._links = await self._retry(self._runtime.service.links)
         await self._find_number()
-        if (self._content, self._occurrence) in self._attempt.interrupted_calls:
-            await self._create(f"{self._id}/retried", Record(nonce=new_nonce()))
+        if nonce := self._attempt.interrupted_calls.get((self._content, self._occurrence)):
+            _, is_own = await self._create(f"{self._id}/retried", Record(nonce=nonce))
+            self._was_retried = not is_own  # In an earlier attempt, too.
         else:
             self._was_retried = await self._has(self._id, "retried")
         try:
