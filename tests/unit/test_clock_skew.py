@@ -81,17 +81,18 @@ async def test_a_task_with_a_slow_clock_sets_the_right_deadline(store_url: str) 
 async def test_a_task_on_a_paused_machine_sets_the_right_deadline(
     local_store: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("flyteplugins.hitl._storage.store._RETRY_SECONDS", 0)
+    monkeypatch.setattr("flyteplugins.hitl._storage.store._RETRY_SECONDS", 0.3)
     store, clock = Store.at(local_store), WrongClock(minutes=0)
     task = Service(store, clock=StoreClock(store, clock))
     await task.links()
+    await asyncio.sleep(0.3)
     # A pause also stops the monotonic clock, so nothing shows the jump.
     monkeypatch.setattr("flyteplugins.hitl._storage.store._STEP_SECONDS", 3600)
     clock.set(minutes=-5)
 
-    request = await create_request(task, question(int), timeout_seconds=120)
+    requests = await asyncio.gather(*(create_request(task, question(kind), timeout_seconds=120) for kind in (int, str)))
 
-    assert await machine(local_store, 0).status(request) == "pending"
+    assert [await machine(local_store, 0).status(each) for each in requests] == ["pending"] * 2
 
 
 async def test_correcting_a_clock_does_not_close_a_question_early(store_url: str) -> None:

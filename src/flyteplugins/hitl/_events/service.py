@@ -141,8 +141,6 @@ class Service:
         origin_id = links.origin_id(origin.to_bytes())
         known = await (earlier or RequestHistory()).of(origin_id, lambda: self.requests_of(origin))
         process = process_lock() if self.locks_process and origin.is_unique_to_process() else None
-        if timeout_seconds is not None and isinstance(self.clock, StoreClock):
-            self.clock.expire()  # A deadline never moves, so it needs a fresh measurement.
         abandoned: str | None = None
         for generation in itertools.count():
             identity = identity_of(
@@ -154,7 +152,10 @@ class Service:
                 generation=generation,
             )
             request_id = links.request_id(origin_id, identity)
-            now = await self.now(is_required=timeout_seconds is not None and not known.was_asked(request_id))
+            sets_deadline = timeout_seconds is not None and not known.was_asked(request_id)
+            if sets_deadline and isinstance(self.clock, StoreClock):
+                await self.clock.refresh()  # A deadline can't be corrected later.
+            now = await self.now(is_required=sets_deadline)
             request = Request(
                 nonce=new_nonce(),
                 request_id=request_id,

@@ -328,16 +328,20 @@ class StoreClock:
         self._store = store
         self._machine = machine or SystemClock()
         self._difference = timedelta()
-        self._last_sync = self._next_sync = -math.inf
+        self._measured_at = self._next_sync = -math.inf
+        self._refreshing = Slots(1)
         self._lead = self._lead_now()
         self._is_known = False
 
     def now(self) -> datetime:
         return self._machine.now() + self._difference - self._step_since(self._lead)
 
-    def expire(self) -> None:
-        """Makes the next `sync` measure, unless one just did. A paused VM falls behind without a visible jump."""
-        self._next_sync = min(self._next_sync, self._last_sync + _RETRY_SECONDS)
+    async def refresh(self) -> None:
+        """Measures the difference, unless that was just done. A paused VM falls behind without a visible jump."""
+        async with self._refreshing.acquire():
+            if time.monotonic() > self._measured_at + _RETRY_SECONDS:
+                async with store_slot():
+                    await self._measure()
 
     async def sync(self, *, is_required: bool = False) -> None:
         """Measures the difference to the store's clock, unless that was done in the last five minutes.
@@ -355,8 +359,7 @@ class StoreClock:
         if time.monotonic() < self._next_sync and not must_measure:
             return
         # Before the first `await`, so that concurrent calls don't all measure.
-        self._last_sync = time.monotonic()
-        self._next_sync = self._last_sync + _RETRY_SECONDS
+        self._next_sync = time.monotonic() + _RETRY_SECONDS
         try:
             async with store_slot():
                 await (self._measure() if must_measure else with_timeout(_MEASURE_SECONDS, self._measure()))
@@ -388,7 +391,8 @@ class StoreClock:
             least, most = written - ended, written + timedelta(seconds=1) - started
             self._lead, self._difference, self._is_known = lead, max(least, min(most, timedelta())), True
             pause = _RETRY_SECONDS if abs(self._difference) > _WRONG_BY else _SYNC_SECONDS
-            self._next_sync = time.monotonic() + (0 if is_slow else pause)
+            self._measured_at = time.monotonic()
+            self._next_sync = self._measured_at + (0 if is_slow else pause)
             return
         raise StoreUnavailable(f"The clock of the store {self._store.url} can't be read. Try again in a moment.")
 
