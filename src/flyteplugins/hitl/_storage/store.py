@@ -328,7 +328,7 @@ class StoreClock:
         self._store = store
         self._machine = machine or SystemClock()
         self._difference = timedelta()
-        self._measured_at = self._next_sync = -math.inf
+        self._tried_at = self._next_sync = -math.inf
         self._refreshing = Slots(1)
         self._lead = self._lead_now()
         self._is_known = False
@@ -339,9 +339,10 @@ class StoreClock:
     async def refresh(self) -> None:
         """Measures the difference, unless that was just done. A paused VM falls behind without a visible jump."""
         async with self._refreshing.acquire():
-            if time.monotonic() > self._measured_at + _RETRY_SECONDS:
-                async with store_slot():
-                    await self._measure()
+            if time.monotonic() > self._tried_at + _RETRY_SECONDS:
+                self._next_sync = -math.inf
+                await self.sync()
+                self._tried_at = time.monotonic()
 
     async def sync(self, *, is_required: bool = False) -> None:
         """Measures the difference to the store's clock, unless that was done in the last five minutes.
@@ -391,8 +392,8 @@ class StoreClock:
             least, most = written - ended, written + timedelta(seconds=1) - started
             self._lead, self._difference, self._is_known = lead, max(least, min(most, timedelta())), True
             pause = _RETRY_SECONDS if abs(self._difference) > _WRONG_BY else _SYNC_SECONDS
-            self._measured_at = time.monotonic()
-            self._next_sync = self._measured_at + (0 if is_slow else pause)
+            self._tried_at = time.monotonic()
+            self._next_sync = self._tried_at + (0 if is_slow else pause)
             return
         raise StoreUnavailable(f"The clock of the store {self._store.url} can't be read. Try again in a moment.")
 
