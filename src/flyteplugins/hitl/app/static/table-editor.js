@@ -24,7 +24,7 @@ export class CellEditor {
 
   get text() {
     // The browser doesn't reveal a partial date. This text marks the cell as invalid, so nobody sends the old value.
-    if (this.field.validity.badInput) return "Invalid date";
+    if (this.field.validity.badInput) return "(incomplete)";
     if (this.field.type === "datetime-local") return this.field.value.replace("T", " ");
     const isUnchanged = this.field.value === this.content.replace(/\r\n?/g, "\n"); // A text area only has "\n".
     return isUnchanged ? this.content : this.field.value;
@@ -90,17 +90,21 @@ export class CellEditor {
     }
   }
 
-  // Selects the choice that starts with the recent keys, and returns whether the key is one of them.
+  // Selects the choice that starts with the recent keys, and returns whether it used the key.
   // The browser's own search would miss the key that opened the list.
   search(key) {
     const text = (Date.now() - this.typed.at < SEARCH_PAUSE_MS ? this.typed.text : "") + key;
     if (!this.isChoice || [...key].length !== 1 || text === " ") return false;
     this.typed = { text, at: Date.now() };
     const options = [...this.field.options];
-    const exact = String(read(this.column, text).value ?? text);
+    const exact = String(read(this.column, text).value ?? text); // Such as "false" for "no".
+    const startsWith = (start) => (option) => plain(option.text).startsWith(plain(start));
+    const next = [...options.slice(this.field.selectedIndex + 1), ...options];
     const found = options.find((option) => option.value === exact)
-      ?? options.find((option) => option.text.toLowerCase() === text.toLowerCase())
-      ?? options.find((option) => option.text.toLowerCase().startsWith(text.toLowerCase()));
+      ?? options.find((option) => plain(option.text) === plain(text))
+      ?? (text === key ? undefined : options.find(startsWith(text)))
+      // Repeating a letter goes through the choices that start with it.
+      ?? (text.replaceAll(key, "") ? undefined : next.find(startsWith(key)));
     if (found) this.field.value = found.value;
     return true;
   }
@@ -112,6 +116,8 @@ export class CellEditor {
     this.field.rows = Math.min(6, this.field.value.split("\n").length);
   }
 }
+
+const plain = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
 
 // Lists don't show spaces at the ends, but choices may only differ in those.
 const withVisibleEnds = (text) => text.replace(/^\s+|\s+$/g, (spaces) => "␣".repeat(spaces.length));
