@@ -62,10 +62,14 @@ def _reserve_ipv4(listener: socket.socket, reserved: ExitStack) -> bool:
     """
     if sys.platform != "linux" or _bind_next_to(listener, reserved, ""):
         return True
-    # In sandboxes that imitate Linux, this may fail for every port.
+    # In sandboxes that imitate Linux, this may fail for every port. Try many, because others may disturb a few.
+    return not any(_can_reserve_a_new_port() for _ in range(20))
+
+
+def _can_reserve_a_new_port() -> bool:
     with socket.socket() as unshared, ExitStack() as trial:
-        unshared.bind((LOOPBACK, 0))  # It doesn't listen, because another user could make the trial fail by connecting.
-        return not _bind_next_to(unshared, trial, LOOPBACK)
+        unshared.bind(("", 0))  # On all addresses and without listening, so that nobody can bind it or connect.
+        return _bind_next_to(unshared, trial, LOOPBACK)
 
 
 def _bind_next_to(listener: socket.socket, reserved: ExitStack, host: str) -> bool:
