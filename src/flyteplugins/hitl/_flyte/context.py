@@ -63,7 +63,7 @@ class Attempt:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
         uncertain_calls: The hashes of tool calls that were started before, but have no result.
-        interrupted_calls: A nonce for each tool call that was interrupted before it started, by its hash and number.
+        interrupted_calls: A nonce for each call that was interrupted before its tool started, by hash and number.
         repeated_calls: The hashes of tool calls that took the place of their retry in an earlier attempt.
     """
 

@@ -103,7 +103,7 @@ class ToolCall:
         await self._find_number()
         if nonce := self._attempt.interrupted_calls.get((self._content, self._occurrence)):
             _, is_own = await self._create(f"{self._id}/retried", Record(nonce=nonce))
-            self._was_retried = not is_own  # In an earlier attempt, too.
+            self._was_retried = not is_own  # An earlier attempt retried it, too.
         else:
             self._was_retried = await self._has(self._id, "retried")
         try:
