@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from typing import Any, Literal
 
 import httpx
 import pytest
@@ -35,6 +36,17 @@ def test_people_can_answer_while_a_program_floods_the_app(folder_site: RunningAp
                 assert answer.result(timeout=60) == 12
         finally:
             event.cancel()
+
+
+def test_an_answer_that_becomes_a_choice_does_not_freeze_the_app(folder_site: RunningApp) -> None:
+    literal: Any = Literal
+    choices = tuple(f" {number}{' ' * 99_000}end  " for number in range(10))
+    event = hitl.new_event(unique("spaces"), data_type=literal[choices])
+
+    page = httpx.get(event.form_url, timeout=60).text
+    event.cancel()
+
+    assert ("␣0  " in page, "end␣␣" in page) == (True, True)
 
 
 @contextmanager

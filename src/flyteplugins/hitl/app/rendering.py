@@ -88,7 +88,8 @@ def _in_utc(moment: datetime) -> str:
 
 def _with_visible_ends(text: str) -> str:
     """Shows leading and trailing spaces, which browsers drop. Choices may differ only in those."""
-    return re.sub(r"^\s+|\s+$", lambda spaces: "␣" * len(spaces[0]), text)
+    # A regular expression would take a minute for a long run of spaces in the middle.
+    return text.strip().rjust(len(text.rstrip()), "␣").ljust(len(text), "␣")
 
 
 def _warning(text: str) -> Markup:

@@ -120,7 +120,7 @@ export class CellEditor {
 const plain = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
 
 // Lists don't show spaces at the ends, but choices may only differ in those.
-const withVisibleEnds = (text) => text.replace(/^\s+|\s+$/g, (spaces) => "␣".repeat(spaces.length));
+const withVisibleEnds = (text) => text.trim().padStart(text.trimEnd().length, "␣").padEnd(text.length, "␣");
 
 export const describe = (column) => {
   // The bounds of 64-bit numbers don't help anyone.
