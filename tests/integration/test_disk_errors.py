@@ -196,6 +196,21 @@ async def test_the_folder_of_the_store_is_created_once_the_disk_works(
     assert stat.S_IMODE(os.stat(store).st_mode) == 0o700
 
 
+async def test_a_file_is_shown_once_its_disk_works(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path, real_open, errors = store.parent / "notes.txt", Path.open, [OSError(errno.EIO, os.strerror(errno.EIO))]
+    path.write_text("Notes")
+
+    def open_file(file: Path, *arguments: Any, **options: Any) -> Any:
+        if file == path and errors:
+            raise errors.pop()
+        return real_open(file, *arguments, **options)
+
+    monkeypatch.setattr(Path, "open", open_file)
+    event = await hitl.new_event.aio("first", data_type=int, show=path)
+
+    assert (await event.status.aio(), errors) == ("pending", [])
+
+
 async def test_tables_and_local_files_are_shown_without_a_temporary_folder(
     store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

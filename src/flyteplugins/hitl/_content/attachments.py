@@ -16,7 +16,7 @@ from typing import Any, BinaryIO, TypeVar
 
 from pydantic import JsonValue
 
-from .._storage.objects import folder_at, is_disk_full, seconds_to_retry, without_secrets
+from .._storage.objects import folder_at, is_disk_down, is_disk_full, seconds_to_retry, without_secrets
 from .._text import type_of
 from ..errors import StoreUnavailable
 
@@ -211,6 +211,8 @@ def _open_path(path: Path, file_name: str = "") -> Source:
             head = file.read(HEAD_BYTES)
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
+        if isinstance(error, OSError) and is_disk_down(error):
+            raise StoreUnavailable(f"{path} can't be read: {reason}. Check its disk.") from None
         raise CannotShow(
             f"{path} can't be read: {reason}. Check the path, and that this process may read it."
         ) from None

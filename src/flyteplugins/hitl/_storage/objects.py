@@ -364,8 +364,7 @@ def _open_folder(folder: LocalFolder) -> LocalStore | None:
     try:
         return folder.open()
     except ERRORS as error:
-        code = _errno_of(error)
-        if code in _TRANSIENT_DISK_ERRORS and code != errno.EROFS:  # Here, a read-only disk means a wrong path.
+        if is_disk_down(error):
             return None  # Each read tries again, so this is an outage like any other.
         reason = "It is a file." if isinstance(error, FileExistsError) else _first_line(error)
         raise InvalidParameter(
@@ -522,6 +521,11 @@ def seconds_to_retry(error: Exception) -> float:
     """How long an error from a bucket may last before it counts as permanent."""
     cause = _cause_of(error)
     return math.inf if cause is None else cause.retry_for_seconds
+
+
+def is_disk_down(error: Exception) -> bool:
+    """Whether a path that can't be opened may work later. A read-only disk usually means that the path is wrong."""
+    return _errno_of(error) in _TRANSIENT_DISK_ERRORS and _errno_of(error) != errno.EROFS
 
 
 def is_disk_full(error: Exception) -> bool:
