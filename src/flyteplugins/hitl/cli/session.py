@@ -12,6 +12,7 @@ import sys
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from dataclasses import asdict, dataclass
 from enum import IntEnum
+from pathlib import Path
 from typing import Any, Literal, NoReturn, TextIO, TypeVar
 
 import rich_click as click
@@ -195,7 +196,7 @@ class Session:
         settings = Settings.from_environment()
         url, source = find_store(store, settings)
         folder = folder_at(url)
-        if source != "default" and folder is not None and not folder.exists():
+        if source != "default" and folder is not None and _is_missing(folder):
             # Creating the folder would hide a typo.
             raise StoreUnavailable(
                 f"The store folder {folder} doesn't exist. Check {source}. The first workflow that asks a question "
@@ -267,3 +268,10 @@ def command(
         return click.command(name, epilog=examples(*lines))(common_options(run))
 
     return define
+
+
+def _is_missing(folder: Path) -> bool:
+    try:
+        return not folder.exists()
+    except OSError:
+        return False  # Opening the store explains the error.
