@@ -69,6 +69,25 @@ def test_silent_connections_do_not_use_up_files_or_block_others(tmp_path: Path) 
     assert len(logged.splitlines()) <= 1
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="depends on the kernel's buffers")
+def test_closed_connections_with_unread_replies_do_not_block_others(tmp_path: Path) -> None:
+    command = [sys.executable, "-c", SCRIPT, str(tmp_path)]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(command, text=True, **pipes) as script, ExitStack() as stack:  # type: ignore[call-overload]
+        port = int(script.stdout.readline())
+        for _ in range(6):  # The app allows 64 connections, and closes some of these too early.
+            clients = [stack.enter_context(socket.socket()) for _ in range(20)]
+            for client in clients:
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
+                client.connect(("127.0.0.1", port))
+            for sent in [*[b"GET /static/x/review.js HTTP/1.1\r\nHost: x\r\n\r\n"] * 12, b"\0"]:
+                for client in clients:
+                    with suppress(ConnectionError):
+                        client.sendall(sent)
+                time.sleep(0.1)
+        assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
+
+
 @pytest.mark.parametrize(
     "sent",
     [

@@ -186,6 +186,10 @@ class Connection(HttpToolsProtocol):
             return True
         return self.cycle.more_body and not self.flow.read_paused
 
+    def is_gone(self) -> bool:
+        """Whether the event loop is about to remove it. A closed connection stays while it has unsent data."""
+        return self.transport.is_closing() and not self.transport.get_write_buffer_size()
+
     def _abort_if_silent(self) -> None:
         if not self.is_waiting():
             self.active_at = time.monotonic()
@@ -196,9 +200,8 @@ class Connection(HttpToolsProtocol):
 
     def _make_room(self) -> None:
         _warn_of_many_connections()
-        # An aborted connection stays in the set until the event loop removes it.
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
-        silent = [each for each in others if each.is_waiting() and not each.transport.is_closing()]
+        silent = [each for each in others if each.is_waiting() and not each.is_gone()]
         counts = Counter(each.owner() for each in silent)
         min(silent, default=self, key=lambda each: (-counts[each.owner()], each.active_at)).transport.abort()
 
