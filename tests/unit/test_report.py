@@ -8,6 +8,8 @@ import dataclasses
 import grp
 import html
 import os
+import struct
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -128,6 +130,20 @@ async def test_no_report_is_written_if_others_can_replace_its_folder(
     monkeypatch.setattr("grp.getgrgid", lambda number: grp.struct_group(("users", "", number, [])))
     link = await link_to(service, question())
     in_task.parent.parent.chmod(mode)
+
+    await show_in_report(link, None)
+
+    assert REPORT_TAB not in flyte.report.current_report().tabs
+
+
+@pytest.mark.asyncio
+@pytest.mark.skipif(sys.platform != "linux", reason="Other systems have other kinds of ACL.")
+async def test_no_report_is_written_if_an_acl_lets_others_replace_its_folder(service: Service, in_task: Path) -> None:
+    link = await link_to(service, question())
+    # The owner, another user, the group, the mask and everyone else.
+    entries = [(1, 7, -1), (2, 7, 4102), (4, 5, -1), (16, 7, -1), (32, 5, -1)]
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *each) for each in entries)
+    os.setxattr(in_task.parent.parent, "system.posix_acl_access", acl)
 
     await show_in_report(link, None)
 

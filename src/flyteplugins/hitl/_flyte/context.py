@@ -365,8 +365,16 @@ def _protect_report(folder: Path) -> bool:
 def _is_replaceable(folder: Path) -> bool:
     """Whether another user can replace it with their own folder."""
     about = folder.stat()
-    is_shared = about.st_mode & stat.S_IWOTH or (about.st_mode & stat.S_IWGRP and not _is_own_group(about.st_gid))
+    is_group_shared = about.st_mode & stat.S_IWGRP and (not _is_own_group(about.st_gid) or _has_acl(folder))
+    is_shared = about.st_mode & stat.S_IWOTH or is_group_shared
     return bool(is_shared and not about.st_mode & stat.S_ISVTX) or folder.lstat().st_uid not in (0, os.geteuid())
+
+
+def _has_acl(folder: Path) -> bool:
+    """With an ACL, the group's permissions may apply to other users. A folder keeps it when it is moved."""
+    with suppress(OSError):
+        return sys.platform == "linux" and "system.posix_acl_access" in os.listxattr(folder)
+    return False
 
 
 def _is_own_group(number: int) -> bool:
