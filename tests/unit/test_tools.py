@@ -321,6 +321,46 @@ def test_a_call_that_was_repeated_after_its_rule_failed_runs_once(
     assert bank.paid == [50]
 
 
+def test_a_call_that_was_running_needs_a_person_even_if_its_rule_fails_first(attempt: Attempt) -> None:
+    errors: list[Exception] = []
+    bank = Bank(when=failing_rule(errors, needs_person=False))
+    bank.is_down = True
+    with answers({"refund": False}):
+        with attempt(), pytest.raises(ConnectionError):
+            bank.refund("A", 50)
+        errors.append(TimeoutError())
+        with attempt():
+            with pytest.raises(TimeoutError):
+                bank.refund("A", 50)
+            assert "may have run already" in bank.refund("A", 50)
+    assert bank.paid == [50]
+
+
+def test_replaying_two_failed_calls_runs_the_tool_once(attempt: Attempt) -> None:
+    bank = Bank(when=failing_rule([hitl.Invalid("Not yet.")] * 2, needs_person=False))
+    with answers({"refund": False}):
+        for _ in range(2):
+            with attempt():
+                bank.refund("A", 50)
+                bank.refund("A", 50)
+    assert bank.paid == [50]
+
+
+def test_an_answer_counts_if_show_fails_once_after_a_restart(attempt: Attempt) -> None:
+    errors: list[Exception] = []
+    fail = failing_rule(errors)
+    bank = Bank(show=lambda **_: str(fail()))
+    with answers({"refund": declined("No.")}) as asked:
+        with attempt():
+            first = bank.refund("A", 50)
+        errors.append(ConnectionError())
+        with attempt():
+            with pytest.raises(ConnectionError):
+                bank.refund("A", 50)
+            assert bank.refund("A", 50) == first
+    assert len(asked) == 1
+
+
 def test_each_replayed_repeat_needs_its_own_approval(attempt: Attempt) -> None:
     bank = Bank(when=failing_rule([hitl.Invalid("Not yet.")] * 2, needs_person=False))
     with answers({"refund": in_turn(True, False)}):

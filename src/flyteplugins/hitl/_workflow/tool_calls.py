@@ -65,7 +65,7 @@ class ToolCall:
         self.result: Any = None
         self._tool = tool
         self._may_have_run = False
-        self._needs_person = False
+        self._asks_first = False  # Whether no earlier call or attempt has asked about it.
         self._was_asked = False
         self._was_retried = False
         self._repeats: list[int] = []  # The numbers of later calls that this one has taken. See `_find_number`.
@@ -88,11 +88,7 @@ class ToolCall:
         try:
             return await self._start()
         except (asyncio.CancelledError, StoreError):
-            # The caller's retry takes this call's place. Otherwise, a restart wouldn't find its result.
-            self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
-            self._attempt.interrupted_calls.setdefault((self._content, self._occurrence), new_nonce())
-            self._give_back_numbers()
-            self._was_retried = False
+            self._leave_place_to_retry()  # Otherwise, a restart wouldn't find the retry's result.
             raise
         finally:
             if self._repeats or self._was_retried:  # An agent that replays its recorded steps makes the repeat, too.
@@ -101,11 +97,7 @@ class ToolCall:
     async def _start(self) -> inspect.BoundArguments | None:
         self._links = await self._retry(self._runtime.service.links)
         await self._find_number()
-        if nonce := self._attempt.interrupted_calls.get((self._content, self._occurrence)):
-            _, is_own = await self._create(f"{self._id}/retried", Record(nonce=nonce))
-            self._was_retried = not is_own  # An earlier attempt retried it, too.
-        else:
-            self._was_retried = await self._has(self._id, "retried")
+        self._was_retried = await self._was_retried_before()
         try:
             return self._bound if await self._prepare_and_claim() else None
         except Declined as declined:
@@ -129,17 +121,36 @@ class ToolCall:
             return await self._claim()
         except Exception as error:
             is_answer = isinstance(error, Declined) and self._was_asked  # A restart gets the same answer.
-            if not is_answer and self._repeats:
+            if is_answer or isinstance(error, StoreError):
+                raise
+            self._was_retried = False
+            if self._repeats:
                 self._give_back_numbers()  # It has failed again, so the caller will repeat it again.
-            elif not is_answer and not isinstance(error, StoreError):
+            else:
                 await self._record_failure()
             raise
 
     async def _record_failure(self) -> None:
-        if self._needs_person or not await self._has(self._id, "asked"):
+        if await self._has(self._id, "start.0") or (not self._asks_first and await self._has(self._id, "asked")):
+            self._leave_place_to_retry()  # It has to find the start or the question from before the restart.
+        else:
             await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
-        else:  # The caller's retry needs this number, to find the question from before the restart.
-            self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
+
+    def _leave_place_to_retry(self) -> None:
+        """Gives this call's number to the next identical call."""
+        self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
+        self._attempt.interrupted_calls.setdefault((self._content, self._occurrence), new_nonce())
+        self._give_back_numbers()
+        self._was_retried = False
+
+    async def _was_retried_before(self) -> bool:
+        """Whether an earlier attempt may have repeated this call. If this call is a retry, records that."""
+        if nonce := self._attempt.interrupted_calls.get((self._content, self._occurrence)):
+            _, is_own = await self._create(f"{self._id}/retried", Record(nonce=nonce))
+            was_retried = not is_own
+        else:
+            was_retried = await self._has(self._id, "retried")
+        return was_retried or await self._has(self._id, "failed")
 
     async def _find_number(self) -> None:
         """If this call failed in an earlier attempt and the caller repeated it, continues as that repeat.
@@ -218,7 +229,6 @@ class ToolCall:
         decided_by, request_id = await self._decider(), None
         edits: dict[str, Any] = {}
         if decided_by == "person":
-            self._needs_person = True
             event = await self._ask(number, earlier)
             request_id, self._was_asked = event.request_id, True
             decided_by, edits = await self._wait(event)
@@ -249,7 +259,8 @@ class ToolCall:
                 return "rule"
             if self._tool.remember and await self._read(self._remembered_path(), Record) is not None:
                 return "remembered"
-        await self._create(f"{self._id}/asked", Record(nonce=new_nonce()))
+        _, is_own = await self._create(f"{self._id}/asked", Record(nonce=new_nonce()))
+        self._asks_first |= is_own
         return "person"
 
     async def _ask(self, number: int, earlier: CallStart | None) -> Event[Any]:
