@@ -79,7 +79,7 @@ export class Grid {
     const inPixels = (characters, least, most) => Math.round(Math.min(most, Math.max(least, characters * 8 + 24)));
     const widths = model.columns.map((column, number) => {
       const texts = model.cells[number].slice(0, sampled).map((value) => rounded(column, show(column, value)).length);
-      const choices = column.choices.map((choice) => choice.length + 3);
+      const choices = column.choices.slice(0, SAMPLED_ROWS).map((choice) => choice.length + 3);
       return inPixels(Math.max(4, column.name.length, ...texts, ...choices), 72, 288);
     });
     const first = inPixels(Math.max(String(model.initialCount).length, model.labelName.length, ...labels), 56, 160);
