@@ -288,6 +288,8 @@ class Form:
         try:
             with validation_budget():
                 value = self._type.parse_form(entries, ROOT)
+        except RecursionError:
+            raise InvalidValue(_TOO_DEEP) from None
         except InvalidValue:
             if ROOT in entries.unread():
                 raise InvalidValue(_SEVERAL_FIELDS) from None

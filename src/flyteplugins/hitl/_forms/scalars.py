@@ -238,6 +238,8 @@ class DecimalType(FormatType):
             raise InvalidValue(f'{describe(value)} is not a number. Send a string such as "12.50", or a number.')
         if isinstance(value, int) and abs(value) >= _TOO_LARGE:
             raise InvalidValue("The number is too long. Use at most 1000 digits.")
+        if isinstance(value, float) and float(f"{value:.15g}") != value and not self.node.is_initial:
+            raise InvalidValue("A JSON number with more than 15 digits may get rounded. Send it as a string.")
         # `str` gives the shortest spelling: the JSON number 0.1 means 0.1, not the nearest float.
         return self.parse_text(str(value))
 
@@ -617,6 +619,8 @@ def parse_duration(text: str) -> timedelta:
     """Reads a duration written as `PT1H30M`, `1h 30min` or `1:30:00`."""
     sign = -1 if text.startswith("-") else 1
     amount = text[text[:1] in ("+", "-") :].strip()
+    if sign < 0 and "day" in amount and ":" in amount:  # Python means -1 hour by `-1 day, 23:00:00`.
+        raise InvalidValue(f"{quoted(text)} is ambiguous. Use a format such as -1h or -1d 23h.")
     try:
         return sign * _total(amount)
     except (ValueError, OverflowError):
