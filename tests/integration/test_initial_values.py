@@ -226,10 +226,19 @@ def test_a_set_can_get_a_secret_but_not_start_with_one() -> None:
         ask(set[tuple[str, SecretStr]], {("db", SecretStr("hunter2"))})
 
 
-@pytest.mark.parametrize(("initial", "sent"), [(Decimal(1), 99999999999999.99), (timedelta(1), "-1 day, 23:00:00")])
-def test_json_that_would_be_misread_is_rejected(initial: object, sent: object) -> None:
+@pytest.mark.parametrize(
+    ("data_type", "sent"),
+    [
+        (Decimal, 99999999999999.99),
+        (Decimal, "." + "9" * 999),
+        (timedelta, "-1 day, 23:00:00"),
+        (dict[Decimal, int], {"1.0": 1, "1.00": 2}),
+    ],
+    ids=["rounded", "long", "negative", "equal keys"],
+)
+def test_json_that_would_be_misread_is_rejected(data_type: Any, sent: object) -> None:
     with pytest.raises(httpx.HTTPStatusError, match="422"):
-        answer_with_json(ask(type(initial), initial), sent)
+        answer_with_json(hitl.new_event("value", data_type), sent)
 
 
 def test_a_validator_may_return_a_numpy_bool() -> None:

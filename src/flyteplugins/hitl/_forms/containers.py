@@ -622,7 +622,8 @@ class MapType(RowsType):
                 values[parsed] = parse(each)
         problems.raise_any()
         check_count(self.node, len(values))
-        _hashables(self.key, keys)  # Rejects colliding keys.
+        if len(set(_hashables(self.key, keys))) < len(keys):
+            raise InvalidValue("Two names have the same value, such as 1.0 and 1.00. Use each name once.")
         return values
 
     def _parse_key(self, key: str) -> JsonValue:

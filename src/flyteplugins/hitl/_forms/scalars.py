@@ -231,6 +231,8 @@ class DecimalType(FormatType):
         number = Decimal(text)
         check_limits(self.node, number, Decimal)
         self._check_digits(number)
+        if not self.pattern.fullmatch(str(number)):  # The next question must be able to start with it.
+            raise InvalidValue("The number is too long, too large or too small. Use fewer digits.")
         return str(number)
 
     def parse_json(self, value: object) -> JsonValue:
