@@ -24,7 +24,7 @@ from .._storage.store import CLOCK_PATH, Clock, Store, StoreClock, SystemClock
 from .._text import clean_line
 from ..errors import HitlError, StoreRefused, StoreUnavailable
 from .questions import check_address, script_app
-from .session import ExitCode, Output, common_options, examples, find_store
+from .session import ExitCode, Output, common_options, examples, find_store, is_missing
 
 State = Literal["ok", "warning", "failed", "skipped"]
 
@@ -138,7 +138,7 @@ class _Doctor:
         source = f"Check {self._store_source}."
         folder = folder_at(self._url)
         # The disk may hang.
-        if folder is not None and not await in_daemon_thread(folder.exists):
+        if folder is not None and await in_daemon_thread(is_missing, folder):
             detail = f"The folder {folder} doesn't exist yet. The first workflow that asks a question creates it."
             if self._store_source == "default":
                 return Finding("skipped", detail)

@@ -196,7 +196,7 @@ class Session:
         settings = Settings.from_environment()
         url, source = find_store(store, settings)
         folder = folder_at(url)
-        if source != "default" and folder is not None and _is_missing(folder):
+        if source != "default" and folder is not None and is_missing(folder):
             # Creating the folder would hide a typo.
             raise StoreUnavailable(
                 f"The store folder {folder} doesn't exist. Check {source}. The first workflow that asks a question "
@@ -270,7 +270,7 @@ def command(
     return define
 
 
-def _is_missing(folder: Path) -> bool:
+def is_missing(folder: Path) -> bool:
     try:
         return not folder.exists()
     except OSError:
