@@ -9,16 +9,18 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, nullcontext
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from .._core.concurrency import Slots, in_thread
 from .._storage.blobs import Blobs, ChangedWhileRead
-from .._storage.objects import is_disk_full
+from .._storage.objects import is_disk_down, is_disk_full
 from .._storage.records import Attachment, StoredFile
 from .._text import short_repr, type_of
 from ..errors import InvalidParameter, StoreUnavailable
 from .attachments import CannotShow, Draft, Workspace, is_a
 from .converters import CONVERTERS, to_draft, to_show_object
+
+T = TypeVar("T")
 
 MAX_SHOWN = 50
 MAX_TITLE_CHARACTERS = 200
@@ -87,7 +89,7 @@ async def _convert(thing: object, number: int) -> tuple[Any, Draft, ExitStack]:
 async def _store_attachment(thing: object, number: int, blobs: Blobs, retry: Retry) -> Attachment:
     async def convert() -> tuple[Any, Draft, ExitStack]:
         try:
-            return await _convert(thing, number)
+            return await _waiting_for_disk(partial(_convert, thing, number))
         except StoreUnavailable:
             await blobs.store.require_up()  # The file may only seem to be missing, like everything else on its server.
             raise
@@ -97,12 +99,22 @@ async def _store_attachment(thing: object, number: int, blobs: Blobs, retry: Ret
     with folders:
         files = []
         for each in draft.files:
-            digest, size = await retry(partial(blobs.put, each.content))
+            digest, size = await retry(partial(_waiting_for_disk, partial(blobs.put, each.content)))
             files.append(StoredFile(digest=digest, size=size, media_type=each.media_type, file_name=each.file_name))
         preview = None if draft.preview is None else (await retry(partial(blobs.put, draft.preview)))[0]
     return Attachment(
         kind=draft.kind, title=shown.title, name=shown.name, files=tuple(files), preview=preview, details=draft.details
     )
+
+
+async def _waiting_for_disk(read: Callable[[], Awaitable[T]]) -> T:
+    """Reports a disk that fails for a moment as an outage, so that the caller retries."""
+    try:
+        return await read()
+    except OSError as error:
+        if not is_disk_down(error):
+            raise
+        raise StoreUnavailable(f"`show` can't be read: {error}. Check the disk.") from None
 
 
 def _check_labels(shown: Any) -> None:

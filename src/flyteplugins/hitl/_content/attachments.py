@@ -210,9 +210,9 @@ def _open_path(path: Path, file_name: str = "") -> Source:
         with path.open("rb") as file:
             head = file.read(HEAD_BYTES)
     except (OSError, ValueError) as error:
+        if is_disk_down(error):
+            raise
         reason = getattr(error, "strerror", None) or error
-        if isinstance(error, OSError) and is_disk_down(error):
-            raise StoreUnavailable(f"{path} can't be read: {reason}. Check its disk.") from None
         raise CannotShow(
             f"{path} can't be read: {reason}. Check the path, and that this process may read it."
         ) from None

@@ -10,6 +10,7 @@ from typing import Any
 
 from pydantic import JsonValue
 
+from .._storage.objects import is_disk_down
 from .._text import first_line, type_of
 from ..show import Figure, Image
 from .attachments import (
@@ -80,7 +81,9 @@ def _pixels(source: Source) -> tuple[int, int]:
     try:
         with io.BytesIO(source.head(1024 * 1024)) if is_avif else source.open() as file:
             width, height = imagesize.get(file, exif_rotation=not is_avif)
-    except Exception:  # Damaged files make the library raise anything.
+    except Exception as error:  # Damaged files make the library raise anything.
+        if is_disk_down(error):
+            raise
         width, height = -1, -1
     if width < 1 or height < 1:
         raise CannotShow(

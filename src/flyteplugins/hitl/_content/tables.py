@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, BinaryIO, TextIO
 
 from .._forms.stable import stable_text
-from .._storage.objects import is_disk_full
+from .._storage.objects import is_disk_down, is_disk_full
 from .._text import truncate, type_of
 from ..errors import StoreUnavailable
 from ..show import Table
@@ -66,7 +66,7 @@ def table(shown: Table, workspace: Workspace) -> Draft:
         )
         first = rows_that_fit(cells, PREVIEW_BYTES - len(preview_json(columns)))
     except Exception as error:  # The libraries raise their own errors, and so may objects in the cells.
-        if isinstance(error, (CannotShow, StoreUnavailable)) or is_disk_full(error):
+        if isinstance(error, (CannotShow, StoreUnavailable)) or is_disk_full(error) or is_disk_down(error):
             raise
         raise CannotShow(f"it can't be written as CSV: {error}. Convert its columns to text and numbers.") from None
     if not rows.columns:

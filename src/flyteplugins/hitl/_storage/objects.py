@@ -525,7 +525,8 @@ def seconds_to_retry(error: Exception) -> float:
 
 def is_disk_down(error: Exception) -> bool:
     """Whether a path that can't be opened may work later. A read-only disk usually means that the path is wrong."""
-    return _errno_of(error) in _TRANSIENT_DISK_ERRORS and _errno_of(error) != errno.EROFS
+    code = _errno_of(error) if isinstance(error, ERRORS) else None
+    return code in _TRANSIENT_DISK_ERRORS and code != errno.EROFS
 
 
 def is_disk_full(error: Exception) -> bool:
