@@ -346,6 +346,18 @@ def test_replaying_two_failed_calls_runs_the_tool_once(attempt: Attempt) -> None
     assert bank.paid == [50]
 
 
+def test_replaying_two_calls_whose_preview_failed_warns_about_the_second(attempt: Attempt) -> None:
+    fail = failing_rule([ConnectionError()] * 2)
+    bank = Bank(show=lambda **_: str(fail()))
+    with answers({"refund": lambda question: AGAIN not in question.prompt}):
+        for _ in range(2):
+            with attempt():
+                for _ in range(2):
+                    with suppress(ConnectionError):
+                        bank.refund("A", 50)
+    assert bank.paid == [50]
+
+
 def test_an_answer_counts_if_show_fails_once_after_a_restart(attempt: Attempt) -> None:
     errors: list[Exception] = []
     fail = failing_rule(errors)

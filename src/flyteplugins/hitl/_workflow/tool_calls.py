@@ -54,7 +54,7 @@ class ToolCall:
     - `asked`: a person was asked, so no rule may approve the call anymore.
     - `start.N` and `result`: the tool was started for the Nth time, and has finished.
     - `failed`: the call failed before the tool started. The agent's next identical call was a retry of it.
-    - `retried`: the call was interrupted, and the agent's retry took its number.
+    - `retried`: the call was interrupted or failed, and the agent's retry took its number.
     - `warned`: the call's question says that it may have run already.
 
     Attributes:
@@ -65,9 +65,9 @@ class ToolCall:
         self.result: Any = None
         self._tool = tool
         self._may_have_run = False
-        self._asks_first = False  # Whether no earlier call or attempt has asked about it.
+        self._asks_first = False  # Whether this call created the `asked` record.
         self._was_asked = False
-        self._was_retried = False
+        self._was_retried = self._failed_before = False
         self._repeats: list[int] = []  # The numbers of later calls that this one has taken. See `_find_number`.
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
@@ -91,13 +91,15 @@ class ToolCall:
             self._leave_place_to_retry()  # Otherwise, a restart wouldn't find the retry's result.
             raise
         finally:
-            if self._repeats or self._was_retried:  # An agent that replays its recorded steps makes the repeat, too.
+            # An agent that replays its recorded steps makes the repeat, too.
+            if self._repeats or self._was_retried or self._failed_before:
                 self._attempt.repeated_calls.add(self._content)
 
     async def _start(self) -> inspect.BoundArguments | None:
         self._links = await self._retry(self._runtime.service.links)
         await self._find_number()
         self._was_retried = await self._was_retried_before()
+        self._failed_before = await self._has(self._id, "failed")
         try:
             return self._bound if await self._prepare_and_claim() else None
         except Declined as declined:
@@ -123,7 +125,7 @@ class ToolCall:
             is_answer = isinstance(error, Declined) and self._was_asked  # A restart gets the same answer.
             if is_answer or isinstance(error, StoreError):
                 raise
-            self._was_retried = False
+            self._failed_before = False
             if self._repeats:
                 self._give_back_numbers()  # It has failed again, so the caller will repeat it again.
             else:
@@ -132,7 +134,7 @@ class ToolCall:
 
     async def _record_failure(self) -> None:
         if await self._has(self._id, "start.0") or (not self._asks_first and await self._has(self._id, "asked")):
-            self._leave_place_to_retry()  # It has to find the start or the question from before the restart.
+            self._leave_place_to_retry()  # The retry has to find the start or the question from before the restart.
         else:
             await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
 
@@ -141,16 +143,14 @@ class ToolCall:
         self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
         self._attempt.interrupted_calls.setdefault((self._content, self._occurrence), new_nonce())
         self._give_back_numbers()
-        self._was_retried = False
+        self._was_retried = self._failed_before = False
 
     async def _was_retried_before(self) -> bool:
         """Whether an earlier attempt may have repeated this call. If this call is a retry, records that."""
         if nonce := self._attempt.interrupted_calls.get((self._content, self._occurrence)):
             _, is_own = await self._create(f"{self._id}/retried", Record(nonce=nonce))
-            was_retried = not is_own
-        else:
-            was_retried = await self._has(self._id, "retried")
-        return was_retried or await self._has(self._id, "failed")
+            return not is_own
+        return await self._has(self._id, "retried")
 
     async def _find_number(self) -> None:
         """If this call failed in an earlier attempt and the caller repeated it, continues as that repeat.
@@ -223,7 +223,8 @@ class ToolCall:
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
         is_uncertain = self._content in self._attempt.uncertain_calls
         # A question must keep its text after a restart, with or without the warning, or its answer would be lost.
-        if is_uncertain or (self._content in self._attempt.repeated_calls and not await self._has(self._id, "asked")):
+        is_repeat = self._content in self._attempt.repeated_calls
+        if is_uncertain or (is_repeat and (self._failed_before or not await self._has(self._id, "asked"))):
             await self._create(f"{self._id}/warned", Record(nonce=new_nonce()))
         self._may_have_run = earlier is not None or await self._has(self._id, "warned")
         decided_by, request_id = await self._decider(), None
