@@ -366,8 +366,6 @@ async def create_event(
         return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
 
     async with runtime.asking(origin, question.name), AsyncExitStack() as on_error:
-        if key is None:  # If the caller tries again, it must get the numbers that a restart would use.
-            on_error.callback(attempt.undo_count, turn, origin.action, question.name)
         endpoint = None
         if items or show is not None or table is not None:
             # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
@@ -379,6 +377,8 @@ async def create_event(
         occurrence = 1
         if key is None:
             occurrence = attempt.count(origin.action, question.name, fingerprint)
+            # If the caller tries again, it must get the numbers that a restart would use.
+            on_error.callback(attempt.undo_count, turn, origin.action, question.name)
             on_error.callback(attempt.undo_count, occurrence, origin.action, question.name, fingerprint)
         if endpoint is None:
             endpoint = await retry(find_endpoint)
