@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 import tempfile
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
-from contextlib import ExitStack, nullcontext
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext
 from functools import cache, partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from .._core.concurrency import Slots, in_thread
 from .._storage.blobs import Blobs, ChangedWhileRead
@@ -19,8 +19,6 @@ from .._text import short_repr, type_of
 from ..errors import InvalidParameter, StoreUnavailable
 from .attachments import CannotShow, Draft, Workspace, is_a
 from .converters import CONVERTERS, to_draft, to_show_object
-
-T = TypeVar("T")
 
 MAX_SHOWN = 50
 MAX_TITLE_CHARACTERS = 200
@@ -89,17 +87,22 @@ async def _convert(thing: object, number: int) -> tuple[Any, Draft, ExitStack]:
 async def _store_attachment(thing: object, number: int, blobs: Blobs, retry: Retry) -> Attachment:
     async def convert() -> tuple[Any, Draft, ExitStack]:
         try:
-            return await _waiting_for_disk(partial(_convert, thing, number))
+            with _disk_errors_as_outages():
+                return await _convert(thing, number)
         except StoreUnavailable:
             await blobs.store.require_up()  # The file may only seem to be missing, like everything else on its server.
             raise
+
+    async def put(content: Any) -> tuple[str, int]:
+        with _disk_errors_as_outages():
+            return await blobs.put(content)
 
     # Each step has its own retries. A plot may look different if it's drawn again, which would change the question.
     shown, draft, folders = await retry(convert)
     with folders:
         files = []
         for each in draft.files:
-            digest, size = await retry(partial(_waiting_for_disk, partial(blobs.put, each.content)))
+            digest, size = await retry(partial(put, each.content))
             files.append(StoredFile(digest=digest, size=size, media_type=each.media_type, file_name=each.file_name))
         preview = None if draft.preview is None else (await retry(partial(blobs.put, draft.preview)))[0]
     return Attachment(
@@ -107,10 +110,10 @@ async def _store_attachment(thing: object, number: int, blobs: Blobs, retry: Ret
     )
 
 
-async def _waiting_for_disk(read: Callable[[], Awaitable[T]]) -> T:
-    """Reports a disk that fails for a moment as an outage, so that the caller retries."""
+@contextmanager
+def _disk_errors_as_outages() -> Iterator[None]:
     try:
-        return await read()
+        yield
     except OSError as error:
         if not is_disk_down(error):
             raise

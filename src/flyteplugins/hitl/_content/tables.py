@@ -163,7 +163,7 @@ def _csv_rows(source: Source, limit: int) -> Rows:
                 if count <= limit:
                     rows.append([truncate(cell, MAX_CELL_CHARACTERS) or None for cell in row[:MAX_COLUMNS]])
                     names += [""] * (len(row) - len(names))  # Show extra cells, because other programs read them.
-    except (OSError, UnicodeDecodeError, csv.Error) as error:
+    except (UnicodeDecodeError, csv.Error) as error:
         raise CannotShow(f"it is not a CSV file in UTF-8: {error}. Show it with `hitl.show.File`.") from None
     first = [(*row, *[None] * (min(len(names), MAX_COLUMNS) - len(row))) for row in rows]
     are_numbers = [_are_numbers(cells) for cells in zip(*first, strict=True)] or [False] * len(names)
