@@ -232,7 +232,7 @@ class DecimalType(FormatType):
         check_limits(self.node, number, Decimal)
         self._check_digits(number)
         if not self.pattern.fullmatch(str(number)):  # The next question must be able to start with it.
-            raise InvalidValue("The number is too long, too large or too small. Use fewer digits.")
+            raise InvalidValue("The number has too many digits, or its exponent is too large.")
         return str(number)
 
     def parse_json(self, value: object) -> JsonValue:
@@ -621,7 +621,7 @@ def parse_duration(text: str) -> timedelta:
     """Reads a duration written as `PT1H30M`, `1h 30min` or `1:30:00`."""
     sign = -1 if text.startswith("-") else 1
     amount = text[text[:1] in ("+", "-") :].strip()
-    if sign < 0 and "day" in amount and ":" in amount:  # Python means -1 hour by `-1 day, 23:00:00`.
+    if sign < 0 and "d" in amount and ":" in amount:  # Python means -1 hour by `-1 day, 23:00:00`.
         raise InvalidValue(f"{quoted(text)} is ambiguous. Use a format such as -1h or -1d 23h.")
     try:
         return sign * _total(amount)
