@@ -49,6 +49,17 @@ def test_an_answer_that_becomes_a_choice_does_not_freeze_the_app(folder_site: Ru
     assert ("␣0  " in page, "end␣␣" in page) == (True, True)
 
 
+def test_errors_do_not_repeat_long_choices(folder_site: RunningApp) -> None:
+    literal: Any = Literal
+    choice = literal[tuple(f"{number} {'x' * 2_000}" for number in range(100))]
+    event = hitl.new_event(unique("long"), data_type=list[choice])  # type: ignore[valid-type]
+
+    reply = send_json(event, [0] * 100)
+    event.cancel()
+
+    assert (reply.status_code, len(reply.content) < 1_000_000) == (422, True)
+
+
 @contextmanager
 def sending_wrong_answers(event: hitl.Event[int]) -> Iterator[None]:
     """Runs a program that keeps sending invalid answers. The block starts when it has sent many."""

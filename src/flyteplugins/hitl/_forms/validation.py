@@ -20,7 +20,7 @@ from typing import IO, Any, NoReturn, TypeAlias, TypeVar, cast
 
 from pydantic_core import CoreSchema, SchemaValidator, core_schema
 
-from .._text import quoted, short_repr
+from .._text import quoted, short_repr, truncate
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer
 
 ROOT = "value"
@@ -229,9 +229,9 @@ def label_from_name(name: str) -> str:
 
 
 def join_words(words: Collection[str], limit: int = 12) -> str:
-    """Joins words with commas, and counts those beyond the limit."""
+    """Joins words with commas, shortens long ones, and counts those beyond the limit."""
     more = f" and {len(words) - limit} more" if len(words) > limit else ""
-    return ", ".join(islice(words, limit)) + more
+    return ", ".join(map(truncate, islice(words, limit))) + more
 
 
 # The stored schema and its rules
