@@ -95,7 +95,7 @@ async def open_link(url: str) -> bool:
             client, address = await loop.sock_accept(listener)
             with client:
                 if knows_owners:  # The browser may be behind thousands of connections from other users.
-                    is_own = owner_of(address, server, ESTABLISHED) in (0, os.getuid())
+                    is_own = owner_of(address, server, ESTABLISHED) == os.getuid()
                 else:
                     is_own = await in_thread(is_own_connection, address, server)
                 if is_own:

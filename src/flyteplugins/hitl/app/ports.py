@@ -145,8 +145,8 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     )
     for local, remote, state, user in _sockets():
         if local.endswith(source) and remote.endswith(target):
-            # Root can read everything anyway, and forwards the browser's connections on WSL.
-            return state == ESTABLISHED and user in (0, os.getuid())
+            # On WSL, root forwards the browser's connections. Elsewhere, it may forward those of other users.
+            return state == ESTABLISHED and (user == os.getuid() or (user == 0 and "WSL_DISTRO_NAME" in os.environ))
     return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
 
 
