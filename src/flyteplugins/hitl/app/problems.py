@@ -166,7 +166,8 @@ async def answer_error(http_request: HttpRequest, error: Exception) -> HttpRespo
 
 def _log(scope: Scope, error: Exception) -> None:
     # As text, because log handlers may read local variables from an exception. Without the query, which has the token.
-    text = str(error) if isinstance(error, HitlError) else "".join(traceback.format_exception(error)).rstrip()
+    is_expected = isinstance(error, HitlError) or (isinstance(error, OSError) and is_disk_full(error))
+    text = str(error) if is_expected else "".join(traceback.format_exception(error)).rstrip()
     logger.error("%s %s failed: %s", scope["method"], scope["path"], text)
 
 
