@@ -371,7 +371,7 @@ def _is_replaceable(folder: Path) -> bool:
 
 
 def _has_acl(folder: Path) -> bool:
-    """With an ACL, the group's permissions may apply to other users. A folder keeps it when it is moved."""
+    """With an ACL, the group's permissions may apply to other users. A moved folder keeps its ACL."""
     with suppress(OSError):
         return sys.platform == "linux" and "system.posix_acl_access" in os.listxattr(folder)
     return False
