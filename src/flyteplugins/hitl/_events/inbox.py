@@ -228,7 +228,9 @@ async def closed_requests(
         with suppress(RequestNotFound, DamagedRecord):
             request = await service.request(request_id)
             response = await service.brief_response(request, summarize=True)
-            return None if response is None else (request.brief(), response)
+            # The schema may be large, too. It has all choices, or the arguments of a tool call.
+            question = request.brief().question.model_copy(update={"answer_schema": {}})
+            return None if response is None else (request.model_copy(update={"question": question}), response)
         return None
 
     for first in range(0, len(request_ids), _ANSWERS_AT_ONCE):
