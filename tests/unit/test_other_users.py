@@ -185,3 +185,11 @@ def test_serve_does_not_leave_its_port_to_another_user(
 def test_nobody_else_can_listen_on_the_port_of_a_script_for_localhost(tmp_path: Path) -> None:
     with local_app(str(tmp_path)) as app, pytest.raises(OSError, match=r"in use|assign|not supported"):
         socket.create_server(("::1", app.port), family=socket.AF_INET6)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets a bound socket move to another address.")
+def test_nobody_else_can_bind_the_port_of_a_script_on_another_ipv6_address(tmp_path: Path) -> None:
+    with local_app(str(tmp_path)) as app, socket.socket(socket.AF_INET6) as stranger:
+        stranger.setsockopt(socket.IPPROTO_IP, 15, 1)  # `IP_FREEBIND`, because this machine lacks the address.
+        with pytest.raises(OSError, match="in use"):
+            stranger.bind(("fd00::1", app.port))

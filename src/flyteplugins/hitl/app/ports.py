@@ -18,6 +18,9 @@ LOOPBACK = "127.0.0.1"
 
 _TRIES = 5
 
+_IPV6_HOST = "::" if sys.platform == "linux" else "::1"
+"""On Linux, other users can move a socket from any address to `[::1]`, so all addresses have to be reserved."""
+
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
 
@@ -31,7 +34,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
             try:
                 listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
                 port = listener.getsockname()[1]
-                is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
+                is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved, _IPV6_HOST)
             except OSError as error:
                 if error.errno != errno.EADDRINUSE:
                     raise
@@ -85,10 +88,12 @@ def _bind_next_to(listener: socket.socket, reserved: ExitStack, host: str) -> bo
     return True
 
 
-def _reserve_ipv6(port: int, reserved: ExitStack) -> bool:
+def _reserve_ipv6(port: int, reserved: ExitStack, host: str = "::1") -> bool:
     """Keeps others off a port of `[::1]`, which browsers and SSH try first for `localhost`. `False` if it's taken."""
     try:
-        reserved.enter_context(socket.socket(socket.AF_INET6)).bind(("::1", port))
+        holder = reserved.enter_context(socket.socket(socket.AF_INET6))
+        holder.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        holder.bind((host, port))
     except OSError as error:
         return error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
     return True
