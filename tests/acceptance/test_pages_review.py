@@ -403,11 +403,14 @@ def test_the_form_shows_a_correction_by_another_reviewer(app: LocalApp, page: Pa
     expect(page.get_by_label("Total")).to_have_value("990.0")
 
 
-def test_the_form_shows_a_decision_that_was_saved_after_an_outage(app: LocalApp, page: Page, watched: Watched) -> None:
+@pytest.mark.parametrize("status", [503, 200])
+def test_the_form_shows_a_decision_that_was_saved_after_an_outage(
+    status: int, app: LocalApp, page: Page, watched: Watched
+) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)
     ready(page)
-    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    page.route("**/review/progress", lambda route: route.fulfill(status=status, body="Down for maintenance"))
     page.get_by_label("Total").fill("999")
     page.get_by_role("button", name="Save and continue").click()
     heading(page, 2, 4)

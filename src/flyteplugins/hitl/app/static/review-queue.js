@@ -90,6 +90,7 @@ class ReviewQueue {
       // A store that restarts may say that the review is missing.
       if (reply.status === 404 || reply.status >= 500) return this.tryAgainLater();
       const result = await reply.json().catch(() => ({}));
+      if (reply.ok && result?.seen === undefined) return this.tryAgainLater(); // A proxy's page, not the app's reply.
       if (reply.status === 429) return this.tryAgainLater(result.detail);
       if (reply.status === 409 || reply.status === 410) return this.close(result.outcome);
       this.failures = 0;
