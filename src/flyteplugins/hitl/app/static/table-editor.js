@@ -98,6 +98,9 @@ export class CellEditor {
     this.typed = { text, at: Date.now() };
     const options = [...this.field.options];
     const exact = String(read(this.column, text).value ?? text); // Such as "false" for "no".
+    // Accents only count if a choice has the typed ones.
+    const lower = (each) => each.toLowerCase();
+    const plain = options.some((option) => lower(option.text).startsWith(lower(text))) ? lower : withoutAccents;
     const startsWith = (start) => (option) => plain(option.text).startsWith(plain(start));
     const next = [...options.slice(this.field.selectedIndex + 1), ...options];
     const found = options.find((option) => option.value === exact)
@@ -117,7 +120,7 @@ export class CellEditor {
   }
 }
 
-const plain = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
+const withoutAccents = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
 
 // Lists don't show spaces at the ends, but choices may only differ in those.
 const withVisibleEnds = (text) => text.trim().padStart(text.trimEnd().length, "␣").padEnd(text.length, "␣");
