@@ -60,6 +60,14 @@ def test_errors_do_not_repeat_long_choices(folder_site: RunningApp) -> None:
     assert (reply.status_code, len(reply.content) < 1_000_000) == (422, True)
 
 
+def test_long_keys_count_as_much_as_their_changes_take(folder_site: RunningApp) -> None:
+    event = hitl.new_event(unique("keys"), data_type=dict, initial={"a": 1})
+
+    assert send_json(event, {"😀" + "." * 160_000: [1] * 200}).status_code == 422
+    assert send_json(event, {f"{number}" + "'" * 18_000: 1 for number in range(200)}).status_code == 200
+    assert httpx.get(event.form_url, timeout=60).status_code == 200
+
+
 @contextmanager
 def sending_wrong_answers(event: hitl.Event[int]) -> Iterator[None]:
     """Runs a program that keeps sending invalid answers. The block starts when it has sent many."""

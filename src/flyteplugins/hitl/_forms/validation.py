@@ -54,14 +54,20 @@ LEVEL_BYTES = "x-level-bytes"
 """Keyword: what each level of nesting adds to a path. In a union, each may add errors and a long step."""
 
 
-def long_path_bytes(value: object, level_bytes: int, path_bytes: int = 0) -> int:
-    """Adds up the long paths of all parts of a JSON value. Pydantic copies the path into each of its errors."""
-    total, path_bytes = max(path_bytes - _SHORT_PATH_BYTES, 0), path_bytes + level_bytes
+def long_path_bytes(value: object, level_bytes: int, path_bytes: int = 0, characters: int = 0, width: int = 1) -> int:
+    """Adds up the long paths of all parts of a JSON value. Each error and each change has a copy of its path.
+
+    Args:
+        characters: The length of the names so far, as `format_path` escapes them.
+        width: Bytes per character. After one emoji, Python needs four for all of them.
+    """
+    total, path_bytes = max(path_bytes + characters * width - _SHORT_PATH_BYTES, 0), path_bytes + level_bytes
     if isinstance(value, dict):
         for name, part in value.items():
-            total += long_path_bytes(part, level_bytes, path_bytes + len(name.encode(errors="replace")))
+            length = characters + len(name) + name.count(".") + name.count("~")
+            total += long_path_bytes(part, level_bytes, path_bytes, length, width if name.isascii() else 4)
     elif isinstance(value, list):
-        total += sum(long_path_bytes(part, level_bytes, path_bytes) for part in value)
+        total += sum(long_path_bytes(part, level_bytes, path_bytes, characters, width) for part in value)
     return total
 
 
