@@ -365,7 +365,13 @@ async def create_event(
         place = question.name, key, turn
         return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
 
+    def undo_turn(kind: object, error: BaseException | None, traceback: object) -> None:
+        if key is None and not isinstance(error, InvalidParameter):  # Then the caller would skip the question.
+            attempt.undo_count(turn, origin.action, question.name)
+
+    # If this fails and the caller tries again, it must get the numbers that a restart would use.
     async with runtime.asking(origin, question.name), AsyncExitStack() as on_error:
+        on_error.push(undo_turn)
         endpoint = None
         if items or show is not None or table is not None:
             # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
@@ -377,8 +383,6 @@ async def create_event(
         occurrence = 1
         if key is None:
             occurrence = attempt.count(origin.action, question.name, fingerprint)
-            # If the caller tries again, it must get the numbers that a restart would use.
-            on_error.callback(attempt.undo_count, turn, origin.action, question.name)
             on_error.callback(attempt.undo_count, occurrence, origin.action, question.name, fingerprint)
         if endpoint is None:
             endpoint = await retry(find_endpoint)
