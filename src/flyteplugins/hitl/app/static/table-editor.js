@@ -98,9 +98,10 @@ export class CellEditor {
     this.typed = { text, at: Date.now() };
     const options = [...this.field.options];
     const exact = String(read(this.column, text).value ?? text); // Such as "false" for "no".
-    // Accents only count if a choice has the typed ones.
+    // Ignore accents, unless the typed text has some and a choice matches them.
     const lower = (each) => each.toLowerCase();
-    const plain = options.some((option) => lower(option.text).startsWith(lower(text))) ? lower : withoutAccents;
+    const hasAccents = withoutAccents(text) !== lower(text);
+    const plain = hasAccents && options.some((option) => lower(option.text).startsWith(lower(text))) ? lower : withoutAccents;
     const startsWith = (start) => (option) => plain(option.text).startsWith(plain(start));
     const next = [...options.slice(this.field.selectedIndex + 1), ...options];
     const found = options.find((option) => option.value === exact)
