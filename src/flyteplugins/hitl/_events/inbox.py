@@ -228,7 +228,7 @@ async def closed_requests(
         with suppress(RequestNotFound, DamagedRecord):
             request = await service.request(request_id)
             response = await service.brief_response(request, summarize=True)
-            # The schema may be large, too. It has all choices, or the arguments of a tool call.
+            # The schema may be large, too. It contains all the choices, or the arguments of a tool call.
             question = request.brief().question.model_copy(update={"answer_schema": {}})
             return None if response is None else (request.model_copy(update={"question": question}), response)
         return None

@@ -232,7 +232,7 @@ class DecimalType(FormatType):
         check_limits(self.node, number, Decimal)
         self._check_digits(number)
         if not self.pattern.fullmatch(str(number)):  # The next question must be able to start with it.
-            raise InvalidValue("The number has too many digits, or its exponent is too large.")
+            raise InvalidValue("The number has too many digits, or its exponent is out of range. Use fewer digits.")
         return str(number)
 
     def parse_json(self, value: object) -> JsonValue:

@@ -19,7 +19,7 @@ LOOPBACK = "127.0.0.1"
 _TRIES = 5
 
 _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
-"""On Linux, other users can move a socket from any address to `[::1]`, so all addresses have to be reserved."""
+"""On Linux, a socket that is bound to another address can still take connections to `[::1]`."""
 
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
@@ -89,7 +89,7 @@ def _bind_next_to(listener: socket.socket, reserved: ExitStack, host: str) -> bo
 
 
 def _reserve_ipv6(port: int, reserved: ExitStack, host: str = "::1") -> bool:
-    """Keeps others off a port of `[::1]`, which browsers and SSH try first for `localhost`. `False` if it's taken."""
+    """Keeps others off a port on IPv6, which browsers and SSH try first for `localhost`. `False` if it's taken."""
     try:
         holder = reserved.enter_context(socket.socket(socket.AF_INET6))
         holder.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
@@ -150,7 +150,7 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     )
     for local, remote, state, user in _sockets():
         if local.endswith(source) and remote.endswith(target):
-            # On WSL, root forwards the browser's connections. Elsewhere, it may forward those of other users.
+            # On WSL, root forwards the browser's connections. Elsewhere, it may be forwarding another user's.
             return state == ESTABLISHED and (user == os.getuid() or (user == 0 and "WSL_DISTRO_NAME" in os.environ))
     return "WSL_DISTRO_NAME" in os.environ  # There, the connection may come from Windows.
 
