@@ -10,7 +10,7 @@ import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import httpx
@@ -55,12 +55,18 @@ def reply_to(app: LocalApp, sent: bytes) -> bytes:
     return received
 
 
+@contextmanager
+def running_script(store: Path) -> Iterator[tuple[subprocess.Popen[str], int]]:
+    """Runs `SCRIPT`, and yields its process and the port of its app."""
+    command, pipe = [sys.executable, "-c", SCRIPT, str(store)], subprocess.PIPE
+    with subprocess.Popen(command, text=True, stdin=pipe, stdout=pipe, stderr=pipe) as script:
+        assert script.stdout is not None
+        yield script, int(script.stdout.readline())
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the open files of another process")
 def test_silent_connections_do_not_use_up_files_or_block_others(tmp_path: Path) -> None:
-    command = [sys.executable, "-c", SCRIPT, str(tmp_path)]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-    with subprocess.Popen(command, text=True, **pipes) as script, ExitStack() as silent:  # type: ignore[call-overload]
-        port = int(script.stdout.readline())
+    with running_script(tmp_path) as (script, port), ExitStack() as silent:
         for _ in range(400):
             silent.enter_context(connected(port))
         assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
@@ -71,10 +77,7 @@ def test_silent_connections_do_not_use_up_files_or_block_others(tmp_path: Path) 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="depends on the kernel's buffers")
 def test_closed_connections_with_unread_replies_do_not_block_others(tmp_path: Path) -> None:
-    command = [sys.executable, "-c", SCRIPT, str(tmp_path)]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-    with subprocess.Popen(command, text=True, **pipes) as script, ExitStack() as stack:  # type: ignore[call-overload]
-        port = int(script.stdout.readline())
+    with running_script(tmp_path) as (_, port), ExitStack() as stack:
         for _ in range(6):  # The app allows 64 connections, and closes some of these too early.
             clients = [stack.enter_context(socket.socket()) for _ in range(20)]
             for client in clients:

@@ -421,7 +421,8 @@ async def test_a_loop_of_short_waits_gets_the_result_of_a_slow_validator(proxy: 
     may_finish.set()
 
     assert await event.wait.aio() == 3
-    assert (stopped, started.locked()) == ([3], True), "only the first call is stopped, and there is no third"
+    assert stopped == [3], "Only the first call should be canceled."
+    assert started.locked(), "The validator shouldn't run a third time."
 
 
 async def test_an_iterator_that_a_retry_would_show_as_empty_is_rejected(proxy: FaultProxy) -> None:

@@ -358,21 +358,6 @@ def test_replaying_two_calls_whose_preview_failed_warns_about_the_second(attempt
     assert bank.paid == [50]
 
 
-def test_an_answer_counts_if_show_fails_once_after_a_restart(attempt: Attempt) -> None:
-    errors: list[Exception] = []
-    fail = failing_rule(errors)
-    bank = Bank(show=lambda **_: str(fail()))
-    with answers({"refund": declined("No.")}) as asked:
-        with attempt():
-            first = bank.refund("A", 50)
-        errors.append(ConnectionError())
-        with attempt():
-            with pytest.raises(ConnectionError):
-                bank.refund("A", 50)
-            assert bank.refund("A", 50) == first
-    assert len(asked) == 1
-
-
 def test_each_replayed_repeat_needs_its_own_approval(attempt: Attempt) -> None:
     bank = Bank(when=failing_rule([hitl.Invalid("Not yet.")] * 2, needs_person=False))
     with answers({"refund": in_turn(True, False)}):
@@ -429,9 +414,11 @@ def test_a_restart_keeps_the_answer_to_an_identical_call_after_a_repeat(attempt:
             assert [bank.refund("A", 50) for _ in range(2)] == results
 
 
-def test_an_answer_counts_if_the_rule_fails_once_after_a_restart(attempt: Attempt) -> None:
+@pytest.mark.parametrize("callback", ["when", "show"])
+def test_an_answer_counts_if_a_callback_fails_once_after_a_restart(callback: str, attempt: Attempt) -> None:
     errors: list[Exception] = []
-    bank = Bank(when=failing_rule(errors))
+    fail = failing_rule(errors)
+    bank = Bank(when=fail) if callback == "when" else Bank(show=lambda **_: str(fail()))
     with answers({"refund": declined("No.")}) as asked:
         with attempt():
             first = bank.refund("A", 50)
