@@ -39,7 +39,7 @@ from .._events.history import RequestHistory
 from .._events.links import FormLink
 from .._forms.form import Form
 from .._storage.records import Origin, Request, Response
-from .._storage.store import Store
+from .._storage.store import Store, new_nonce
 from .._text import truncate
 from ..errors import InvalidParameter
 
@@ -62,16 +62,16 @@ class Attempt:
     Attributes:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
-        uncertain_calls: The hashes of tool calls that were started before, but have no result.
-        interrupted_calls: A nonce for each call that was interrupted before its tool started, by hash and number.
-        repeated_calls: The hashes of tool calls that took the place of their retry in an earlier attempt.
+        uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
+        retried_calls: The hash and number of each tool call that left its number to a retry.
+        nonce: Tells this attempt's records from those of earlier ones.
     """
 
     earlier: RequestHistory = field(default_factory=RequestHistory)
     sections: dict[str, str] = field(default_factory=dict)
     uncertain_calls: set[str] = field(default_factory=set)
-    interrupted_calls: dict[tuple[str, int], str] = field(default_factory=dict)
-    repeated_calls: set[str] = field(default_factory=set)
+    retried_calls: set[tuple[str, int]] = field(default_factory=set)
+    nonce: str = field(default_factory=new_nonce)
     is_report_outdated: bool = False
     is_saving_report: bool = False
     _counts: Counter[tuple[str, ...]] = field(default_factory=Counter)

@@ -48,14 +48,19 @@ The tool didn't run, so the next call can use the record if it has the same argu
 class ToolCall:
     """A tool call. Only the process that creates a start record may run the tool, once.
 
-    A call's ID comes from its arguments, and from how many identical calls came before it in this attempt. So a
-    restarted agent finds the records of its earlier calls:
+    A call's ID comes from its arguments and its number among the identical calls of this attempt, so a restarted agent
+    finds the records of its earlier calls. Two rules cover an agent that retries a call:
 
+    1. A call that ends without an answer, a result or a start leaves its number to the next identical call.
+    2. A restarted agent may replay both the call and its retry. So after a call that was retried in an earlier attempt,
+       each new identical call needs a person, who is warned.
+
+    The records of a call:
+
+    - `retried`: rule 1 applied.
     - `asked`: a person was asked, so no rule may approve the call anymore.
+    - `warned`: the question says that the call may have run already.
     - `start.N` and `result`: the tool was started for the Nth time, and has finished.
-    - `failed`: the call failed before the tool started. The agent's next identical call was a retry of it.
-    - `retried`: the call was interrupted or failed, and the agent's retry took its number.
-    - `warned`: the call's question says that it may have run already.
 
     Attributes:
         result: What the caller gets if the tool doesn't run.
@@ -65,10 +70,7 @@ class ToolCall:
         self.result: Any = None
         self._tool = tool
         self._may_have_run = False
-        self._asks_first = False  # Whether this call created the `asked` record.
         self._was_asked = False
-        self._was_retried = self._failed_before = False
-        self._repeats: list[int] = []  # The numbers of later calls that this one has taken. See `_find_number`.
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
         self._bound = self._parameters.signature.bind(*args, **kwargs)
@@ -81,100 +83,70 @@ class ToolCall:
         context.warn_if_task_is_lost(tool.name)
         self._content = self._digest(self._proposed)
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
-        self._occurrence = self._attempt.count(self._origin.action, self._content)
+        self._number = self._attempt.count(self._origin.action, self._content)
 
     async def start(self) -> inspect.BoundArguments | None:
         """Returns the arguments to run the tool with, or `None` if it must not run."""
         try:
-            return await self._start()
-        except (asyncio.CancelledError, StoreError):
-            self._leave_place_to_retry()  # Otherwise, a restart wouldn't find the retry's result.
-            raise
-        finally:
-            # An agent that replays its recorded steps makes the repeat, too.
-            if self._repeats or self._was_retried or self._failed_before:
-                self._attempt.repeated_calls.add(self._content)
-
-    async def _start(self) -> inspect.BoundArguments | None:
-        self._links = await self._retry(self._runtime.service.links)
-        await self._find_number()
-        self._was_retried = await self._was_retried_before()
-        self._failed_before = await self._has(self._id, "failed")
-        try:
-            return self._bound if await self._prepare_and_claim() else None
+            return self._bound if await self._claim_numbered() else None
         except Declined as declined:
-            if await self._load_result():
-                return None
-            if self._may_have_run:
-                # If the model tries again, no rule may let that call through.
-                self._attempt.uncertain_calls.add(self._content)
             if not self._parameters.returns_text:
                 raise
             self.result = declined.detail
             return None
 
-    async def _prepare_and_claim(self) -> bool:
+    async def _claim_numbered(self) -> bool:
+        """Like `_claim`, but applies the rules for retries."""
+        was_retried = False
         try:
-            for name, value in self._proposed.items():
-                self._proposed[name] = await in_daemon_thread(self._parameters.coerce, name, value)
-            self._bound.arguments.update(self._proposed)
-            if self._tool.key and (key := await self._apply(self._tool.key)) is not None:
-                self._id = self._id_of(key)
-            return await self._claim()
-        except Exception as error:
-            is_answer = isinstance(error, Declined) and self._was_asked  # A restart gets the same answer.
-            if is_answer or isinstance(error, StoreError):
-                raise
-            self._failed_before = False
-            if self._repeats:
-                self._give_back_numbers()  # It has failed again, so the caller will repeat it again.
-            else:
-                await self._record_failure()
+            self._links = await self._retry(self._runtime.service.links)
+            was_retried = await self._was_retried_in_earlier_attempt()
+            await self._prepare()
+            may_run = await self._claim()
+        except BaseException as error:
+            if not (isinstance(error, Declined) and self._was_asked):
+                await self._leave_number(error)
+            elif was_retried or self._may_have_run:
+                # If the model tries again, no rule may let that call through.
+                self._attempt.uncertain_calls.add(self._content)
             raise
+        if was_retried:
+            self._attempt.uncertain_calls.add(self._content)
+        return may_run
 
-    async def _record_failure(self) -> None:
-        if await self._has(self._id, "start.0") or (not self._asks_first and await self._has(self._id, "asked")):
-            self._leave_place_to_retry()  # The retry has to find the start or the question from before the restart.
+    async def _prepare(self) -> None:
+        for name, value in self._proposed.items():
+            self._proposed[name] = await in_daemon_thread(self._parameters.coerce, name, value)
+        self._bound.arguments.update(self._proposed)
+        key = await self._apply(self._tool.key) if self._tool.key else None
+        self._id = self._numbered_id if key is None else self._id_of(key)
+
+    async def _leave_number(self, error: BaseException) -> None:
+        self._attempt.retried_calls.add((self._content, self._number))
+        self._attempt.undo_count(self._number, self._origin.action, self._content)
+        # After a cancellation or a store error, there is no time to write this, so the retry does it.
+        if isinstance(error, Exception) and not isinstance(error, StoreError):
+            await self._was_retried_in_earlier_attempt()
+
+    async def _was_retried_in_earlier_attempt(self) -> bool:
+        """Reads the `retried` record, or creates it if this attempt has used the number before."""
+        name, nonce = f"{self._numbered_id}/retried", self._attempt.nonce
+        record: Record | None
+        if (self._content, self._number) in self._attempt.retried_calls:
+            record, _ = await self._create(name, Record(nonce=nonce))
         else:
-            await self._create(f"{self._id}/failed", Record(nonce=new_nonce()))
+            record = await self._read(name, Record)
+        return record is not None and record.nonce != nonce
 
-    def _leave_place_to_retry(self) -> None:
-        """Gives this call's number to the next identical call."""
-        self._attempt.undo_count(self._occurrence, self._origin.action, self._content)
-        self._attempt.interrupted_calls.setdefault((self._content, self._occurrence), new_nonce())
-        self._give_back_numbers()
-        self._was_retried = self._failed_before = False
-
-    async def _was_retried_before(self) -> bool:
-        """Whether an earlier attempt may have repeated this call. If this call is a retry, records that."""
-        if nonce := self._attempt.interrupted_calls.get((self._content, self._occurrence)):
-            _, is_own = await self._create(f"{self._id}/retried", Record(nonce=nonce))
-            return not is_own
-        return await self._has(self._id, "retried")
-
-    async def _find_number(self) -> None:
-        """If this call failed in an earlier attempt and the caller repeated it, continues as that repeat.
-
-        Otherwise, a restart would run the tool again, because the call may not fail this time.
-        """
-        self._id = call_id = self._id_of((self._content, self._occurrence))
-        while await self._has(call_id, "failed") and not await self._has(call_id, "start.0"):
-            self._repeats.append(self._attempt.count(self._origin.action, self._content))
-            call_id = self._id_of((self._content, self._repeats[-1]))
-        if self._repeats and (await self._has(call_id, "asked") or await self._has(call_id, "start.0")):
-            self._id = call_id
-        else:
-            self._give_back_numbers()
-
-    def _give_back_numbers(self) -> None:
-        while self._repeats:
-            self._attempt.undo_count(self._repeats.pop(), self._origin.action, self._content)
+    @property
+    def _numbered_id(self) -> str:
+        return self._id_of((self._content, self._number))
 
     def _id_of(self, identity: object) -> str:
         return self._links.call_id(self._digest(self._origin, identity))
 
-    async def _has(self, call_id: str, name: str) -> bool:
-        return await self._read(f"{call_id}/{name}", Record) is not None
+    async def _has(self, name: str) -> bool:
+        return await self._read(f"{self._id}/{name}", Record) is not None
 
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
@@ -205,7 +177,12 @@ class ToolCall:
             name = f"{self._id}/start.{number}"
             start = await self._read(name, CallStart)
             if start is None or _unused_starts.get(start.nonce) == self._content:
-                start = await self._decide(number, earlier)
+                try:
+                    start = await self._decide(number, earlier)
+                except Declined:
+                    if await self._load_result():
+                        break
+                    raise
                 if earlier is not None and await self._load_result():
                     break
                 try:
@@ -221,12 +198,10 @@ class ToolCall:
         return False
 
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
-        is_uncertain = self._content in self._attempt.uncertain_calls
         # A question must keep its text after a restart, with or without the warning, or its answer would be lost.
-        is_repeat = self._content in self._attempt.repeated_calls
-        if is_uncertain or (is_repeat and (self._failed_before or not await self._has(self._id, "asked"))):
+        if self._content in self._attempt.uncertain_calls and not await self._has("asked"):
             await self._create(f"{self._id}/warned", Record(nonce=new_nonce()))
-        self._may_have_run = earlier is not None or await self._has(self._id, "warned")
+        self._may_have_run = earlier is not None or await self._has("warned")
         decided_by, request_id = await self._decider(), None
         edits: dict[str, Any] = {}
         if decided_by == "person":
@@ -255,13 +230,12 @@ class ToolCall:
         # NaN is never above a limit, and neither is a sum that contains it.
         may_skip = not self._may_have_run and "NaN" not in strings_in(to_stable_json(self._arguments))
         # Once a person was asked, their answer counts. Otherwise, a restart would run a declined call as “remembered”.
-        if may_skip and not await self._has(self._id, "asked"):
+        if may_skip and not await self._has("asked"):
             if needs_person is not None and not needs_person:  # A forgotten `return` isn't consent.
                 return "rule"
             if self._tool.remember and await self._read(self._remembered_path(), Record) is not None:
                 return "remembered"
-        _, is_own = await self._create(f"{self._id}/asked", Record(nonce=new_nonce()))
-        self._asks_first |= is_own
+        await self._create(f"{self._id}/asked", Record(nonce=new_nonce()))
         return "person"
 
     async def _ask(self, number: int, earlier: CallStart | None) -> Event[Any]:
