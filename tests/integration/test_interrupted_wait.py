@@ -8,9 +8,11 @@ import io
 import json
 import os
 import queue
+import sys
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import httpx
@@ -85,6 +87,44 @@ async def test_interrupting_an_approval_closes_the_question(
     _kept_by_the_notebook = await interrupt(step, proxy)
 
     await until_stored("responses", b"run_ended")
+
+
+@pytest.fixture
+def in_pod(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setenv("FLYTE_HITL_ENDPOINT", "https://forms.example.org")
+    monkeypatch.setenv("FLYTE_HITL_CHECK_ENDPOINT", "false")
+    with entered(task_context(tmp_path, mode="remote")):
+        yield
+
+
+@pytest.mark.usefixtures("in_pod")
+@pytest.mark.parametrize("step", ["listing", "printing", "waiting"])
+async def test_a_task_on_a_cluster_closes_the_question_of_a_canceled_call(
+    step: str, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.01)
+
+    await interrupt(step, proxy)
+
+    await until_stored("responses", b"run_ended")
+
+
+@pytest.mark.usefixtures("in_pod")
+@pytest.mark.parametrize("is_reusable", [False, True])
+async def test_a_failed_task_on_a_cluster_leaves_its_question_to_the_retry(
+    is_reusable: bool, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    process = TaskProcess(monkeypatch)
+    if is_reusable:
+        monkeypatch.setitem(sys.modules, "flyte._internal.runtime.rusty", ModuleType("rusty"))
+        shorten(monkeypatch, abandoned_question=0.01)
+
+    await interrupt("waiting", proxy)
+    await asyncio.sleep(0.5)
+    await asyncio.to_thread(process.exit)
+
+    assert stored("requests")
+    assert not stored("responses")
 
 
 @pytest.mark.parametrize("step", ["before storing", "storing"])

@@ -115,6 +115,11 @@ def is_in_pod() -> bool:
     return is_remote() or kind_of_pod() is not None
 
 
+def is_in_reusable_container() -> bool:
+    """Whether this process outlives its tasks on a cluster. In other pods, a retry only starts after it has exited."""
+    return is_in_pod() and "flyte._internal.runtime.rusty" in sys.modules
+
+
 def require_task_context(settings: Settings) -> None:
     """Makes sure that a question in a pod comes from a task.
 

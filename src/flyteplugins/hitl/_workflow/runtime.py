@@ -138,6 +138,11 @@ class RequestTracker:
         with self._lock:
             return not self._open
 
+    def leave_open(self) -> None:
+        """Forgets all requests, so that none is closed."""
+        with self._lock:
+            self._open.clear()
+
     async def close_all(self) -> None:
         """Closes all open requests, because the process is exiting."""
         with self._lock:
@@ -283,6 +288,7 @@ class ProcessRuntime(Runtime):
         self._ended_runs = EndedRuns(self.service)
         self._process = os.getpid()
         self._inboxes: set[str] = set()
+        self._is_in_pod = context.is_in_pod()
         atexit.register(self._end)
         if sys.version_info < (3, 13) and parent_process() is not None and get_start_method() != "spawn":
             # These workers skip `atexit`. They run finalizers, and then wait for their threads.
@@ -305,15 +311,17 @@ class ProcessRuntime(Runtime):
                 text = format_question_for_log(request, self._url, link.endpoint, has_report=has_report)
             else:
                 text = f"“{clean_line(request.question.name)}” already has an outcome. Using that one."
+            if response is None and _may_close(request):
+                self._open_requests.hold(holder, request)
             await print_message(text)
             self._show_as_condition(link)
         elif response is not None:
             await print_message(format_outcome(request, response, self.service.clock.now(), is_earlier=True))
         else:
-            if context.is_shared(request):
-                await self.service.markers.add_keyed(context.inbox_of(request), request)
-            else:
+            if _may_close(request):
                 self._open_requests.hold(holder, request)
+            else:
+                await self.service.markers.add_keyed(context.inbox_of(request), request)
             await terminal.ask(self.service, link)
             await self._announce_inbox(link)
         if self._app is not None:
@@ -369,8 +377,7 @@ class ProcessRuntime(Runtime):
 
     def abandon(self, request: Request, holder: object = None) -> None:
         terminal.abandon(request)
-        # Otherwise, the next attempt or another script may still need it.
-        if not context.is_in_pod() and not context.is_shared(request):
+        if _may_close(request):
             self._open_requests.abandon(request, holder)
 
     def asking(self, origin: Origin, name: str) -> contextlib.AbstractAsyncContextManager[None]:
@@ -472,6 +479,8 @@ class ProcessRuntime(Runtime):
         if os.getpid() != self._process:
             return  # A fork inherits the exit handler, but not the app and the events.
         self.waiter.stop()
+        if self._is_in_pod:
+            self._open_requests.leave_open()  # The task's next attempt may need them.
         closing = [background.submit(each.close_all) for each in tuple(self._conditions.values()) if each]
         futures.wait(closing, _CLOSING_CONDITIONS_SECONDS)
         run_sync(self._open_requests.close_all())
@@ -481,6 +490,11 @@ class ProcessRuntime(Runtime):
             delete_process_lock()
         flush_stderr()
         _end_by_sigint_after_ctrl_c()
+
+
+def _may_close(request: Request) -> bool:
+    """Whether no other script, and no other attempt of the task, can be waiting for a request of this process."""
+    return not context.is_shared(request) and not context.is_in_reusable_container()
 
 
 def _end_by_sigint_after_ctrl_c() -> None:
