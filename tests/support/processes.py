@@ -7,6 +7,7 @@ import os
 import random
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import time
@@ -160,3 +161,11 @@ ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, {int(signal.SIGKILL)})
 if os.getppid() == int(sys.argv[1]):
     os.execvp(sys.argv[2], sys.argv[2:])
 """
+
+
+def let_a_stranger_write(path: Path) -> None:
+    """Adds an ACL entry for another user. Only works on Linux."""
+    # The owner, another user, the group, the mask and everyone else.
+    entries = [(1, 7, -1), (2, 7, 4102), (4, 5, -1), (16, 7, -1), (32, 5, -1)]
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *each) for each in entries)
+    os.setxattr(path, "system.posix_acl_access", acl)

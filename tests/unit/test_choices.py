@@ -108,3 +108,8 @@ def test_impossible_limits_are_an_error(at_least: int, at_most: int | None) -> N
 def test_a_bool_is_enough_as_the_default_of_an_approval() -> None:
     with testing.answers({"approval": testing.never()}):
         assert not _ask.approve("Ship it?", reason_required="reject", on_timeout=False)
+
+
+def test_options_that_do_not_fit_on_a_page_are_rejected() -> None:
+    with testing.answers({}), pytest.raises(InvalidParameter, match="too many fields or choices"):
+        hitl.choose("Which one?", [f"{number}" + "'" * 99_000 for number in range(50)])

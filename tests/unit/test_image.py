@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from flyteplugins.hitl._core.settings import Settings, reset_configure
 from flyteplugins.hitl._flyte.env import APP_NAME, app_variables
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.support.fork_server import run_python
+from tests.support.processes import let_a_stranger_write
 
 
 @pytest.fixture
@@ -91,12 +92,15 @@ class TestImage:
         assert told.stdout.splitlines()[-1] == str(wheel)
 
     @pytest.mark.skipif(os.getuid() != 0, reason="creates a file for another user")
-    def test_it_ignores_a_wheel_of_another_user(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    @pytest.mark.parametrize("share", [lambda wheel: os.chown(wheel, 65534, -1), let_a_stranger_write])
+    def test_it_ignores_a_wheel_of_another_user(
+        self, share: Callable[[Path], None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         wheel = tmp_path / "flyteplugins_hitl-3.0.0-py3-none-any.whl"
         wheel.write_bytes(b"")
         monkeypatch.setattr(sys.modules[hitl.image.__module__], "_install_source", lambda: wheel)
         assert commands_of(hitl.image())
-        os.chown(wheel, 65534, -1)
+        share(wheel)
         assert not commands_of(hitl.image())
 
     def test_only_a_build_warns_that_the_image_does_not_contain_a_checkout(self, tmp_path: Path) -> None:

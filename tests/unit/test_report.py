@@ -8,7 +8,8 @@ import dataclasses
 import grp
 import html
 import os
-import struct
+import pwd
+import resource
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,6 +25,7 @@ from flyteplugins.hitl._storage.records import Question, Response
 from flyteplugins.hitl.show import Image
 from tests.support.files import png
 from tests.support.parsed_html import ParsedHtml
+from tests.support.processes import let_a_stranger_write
 from tests.support.task_contexts import entered, task_context
 from tests.unit.attachments import save_attachments, with_attachments
 from tests.unit.questions import answer_request, create_request, question
@@ -137,13 +139,26 @@ async def test_no_report_is_written_if_others_can_replace_its_folder(
 
 
 @pytest.mark.asyncio
+@pytest.mark.parametrize("has_stranger", [False, True])
+async def test_a_group_with_the_name_of_its_user_may_be_the_primary_group_of_another(
+    service: Service, in_task: Path, has_stranger: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    user, group = pwd.getpwuid(os.geteuid()), in_task.parent.parent.stat().st_gid
+    stranger = pwd.struct_passwd(("eve", "", 4102, group if has_stranger else 4102, "", "", ""))
+    monkeypatch.setattr("grp.getgrgid", lambda number: grp.struct_group((user.pw_name, "", number, [])))
+    monkeypatch.setattr("pwd.getpwall", lambda: [user, stranger])
+    in_task.parent.parent.chmod(0o775)
+
+    await show_in_report(await link_to(service, question()), None)
+
+    assert (REPORT_TAB in flyte.report.current_report().tabs) != has_stranger
+
+
+@pytest.mark.asyncio
 @pytest.mark.skipif(sys.platform != "linux", reason="Other systems have other kinds of ACL.")
 async def test_no_report_is_written_if_an_acl_lets_others_replace_its_folder(service: Service, in_task: Path) -> None:
     link = await link_to(service, question())
-    # The owner, another user, the group, the mask and everyone else.
-    entries = [(1, 7, -1), (2, 7, 4102), (4, 5, -1), (16, 7, -1), (32, 5, -1)]
-    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *each) for each in entries)
-    os.setxattr(in_task.parent.parent, "system.posix_acl_access", acl)
+    let_a_stranger_write(in_task.parent.parent)
 
     await show_in_report(link, None)
 
@@ -229,6 +244,14 @@ async def test_on_a_full_disk_flyte_does_not_save_the_report_at_the_end(
     link = await link_to(service)
     await show_in_report(link, None)
     assert flyte.report.current_report().has_content()
+
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, limits[1]))  # Like a quota, it leaves the free space as it is.
+    try:
+        has_content = flyte.report.current_report().has_content()
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert not has_content
 
     monkeypatch.setattr(os, "statvfs", lambda _: os.statvfs_result([0] * 10))
     assert not flyte.report.current_report().has_content()

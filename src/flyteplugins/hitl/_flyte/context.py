@@ -14,6 +14,7 @@ import os
 import secrets
 import stat
 import sys
+import tempfile
 import threading
 from collections import Counter
 from collections.abc import Callable
@@ -42,6 +43,7 @@ from .._storage.records import Origin, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import truncate
 from ..errors import InvalidParameter
+from .env import has_acl
 
 if TYPE_CHECKING:
     from jinja2 import Template
@@ -346,6 +348,8 @@ class _LocalContent(list[str]):
 
     def __bool__(self) -> bool:
         try:
+            with tempfile.TemporaryFile(dir=self._folder) as file:  # The free space says nothing about quotas.
+                file.write(bytes(256 * 1024))
             disk = os.statvfs(self._folder)
         except OSError:
             return False
@@ -370,16 +374,9 @@ def _protect_report(folder: Path) -> bool:
 def _is_replaceable(folder: Path) -> bool:
     """Whether another user can replace it with their own folder."""
     about = folder.stat()
-    is_group_shared = about.st_mode & stat.S_IWGRP and (not _is_own_group(about.st_gid) or _has_acl(folder))
+    is_group_shared = about.st_mode & stat.S_IWGRP and (not _is_own_group(about.st_gid) or has_acl(folder))
     is_shared = about.st_mode & stat.S_IWOTH or is_group_shared
     return bool(is_shared and not about.st_mode & stat.S_ISVTX) or folder.lstat().st_uid not in (0, os.geteuid())
-
-
-def _has_acl(folder: Path) -> bool:
-    """With an ACL, the group's permissions may apply to other users. A moved folder keeps its ACL."""
-    with suppress(OSError):
-        return sys.platform == "linux" and "system.posix_acl_access" in os.listxattr(folder)
-    return False
 
 
 def _is_own_group(number: int) -> bool:
@@ -389,7 +386,9 @@ def _is_own_group(number: int) -> bool:
 
     with suppress(KeyError):
         group, user = grp.getgrgid(number), pwd.getpwuid(os.geteuid()).pw_name
-        return {group.gr_name, *group.gr_mem} == {user}
+        # A group doesn't list the users whose primary group it is.
+        is_named = {group.gr_name, *group.gr_mem} == {user}
+        return is_named and all(each.pw_name == user for each in pwd.getpwall() if each.pw_gid == number)
     return False
 
 

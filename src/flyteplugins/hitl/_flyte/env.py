@@ -7,7 +7,10 @@ import inspect
 import json
 import logging
 import os
+import stat
+import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from importlib.metadata import PackageNotFoundError, distribution
@@ -90,7 +93,16 @@ def image(wheel: str | os.PathLike[str] | None = None, *, python_version: tuple[
 def _is_own_wheel(file: Path) -> bool:
     """In a folder like /tmp, another user could have put their own wheel where ours used to be."""
     owners = (0, Path(__file__).stat().st_uid, *([os.getuid()] if os.name == "posix" else []))
-    return file.suffix == ".whl" and file.is_file() and file.lstat().st_uid in owners
+    if not (file.suffix == ".whl" and file.is_file() and file.lstat().st_uid in owners):
+        return False
+    return not (file.stat().st_mode & stat.S_IWGRP and has_acl(file))
+
+
+def has_acl(path: Path) -> bool:
+    """With an ACL, the group's permissions may apply to other users. A moved file or folder keeps its ACL."""
+    with suppress(OSError):
+        return sys.platform == "linux" and "system.posix_acl_access" in os.listxattr(path)
+    return False
 
 
 def _validate_wheel(wheel: str | os.PathLike[str]) -> Path:

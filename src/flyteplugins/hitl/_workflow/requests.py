@@ -58,6 +58,7 @@ from .._storage.records import (
 from .._storage.store import new_nonce
 from .._text import clean_line, first_line, short_repr, type_of
 from ..errors import (
+    BodyTooLarge,
     DamagedRecord,
     EventCancelled,
     EventClosed,
@@ -305,6 +306,7 @@ async def ask(data_type: Any, *, scope: str, initial: Any, labels: Labels | None
         answer = await in_thread(frame_spec, data_type, None if initial is UNSET else initial, is_slow=True)
     else:
         answer = spec_for(data_type, labels=labels, max_characters=settings.max_characters)
+        await in_thread(_check_page_size, answer)
     # The user's own types may block or call Flyte, so they can't run on this loop. It may be Flyte's.
     if initial is not UNSET:
         answer = await in_daemon_thread(_with_initial, answer, initial, settings)
@@ -444,6 +446,16 @@ async def _with_content(
     shown = () if show is None else await store_attachments(show, blobs, retry)
     stored = None if table is None else await retry(partial(store_table, table, blobs))
     return question.model_copy(update={"show": shown, "table": stored})
+
+
+def _check_page_size(answer: AnswerSpec[Any]) -> None:
+    form = answer.form()
+    try:
+        form.field(form.blank())
+    except BodyTooLarge:
+        raise InvalidParameter(
+            "The form has too many fields or choices for one page. Offer fewer or shorter ones."
+        ) from None
 
 
 def _with_initial(answer: AnswerSpec[Any], initial: object, settings: Settings) -> AnswerSpec[Any]:
