@@ -123,7 +123,7 @@ def test_an_interrupted_script_closes_its_question(run: str, tmp_path: Path) -> 
         anew = again.link()
         assert anew.request_id != link.request_id
         assert get_status(anew)["status"] == "pending"
-        assert "The run ended before anyone answered." in httpx.get(link.url).text
+        assert "The run ended or moved on before anyone answered." in httpx.get(link.url).text
         answer_form(anew, "11")
         again.wait_for_success()
 

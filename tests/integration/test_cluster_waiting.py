@@ -194,7 +194,7 @@ async def test_aborting_a_run_closes_its_questions(backend: AppService) -> None:
     event = await ask()
     backend.ended_runs.add("run1")
 
-    with pytest.raises(EventCancelled, match="The run ended before anyone answered"):
+    with pytest.raises(EventCancelled, match="The run ended or moved on before anyone answered"):
         await event.wait.aio()
 
 

@@ -8,13 +8,12 @@ import io
 import json
 import os
 import queue
-import sys
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from pathlib import Path
-from types import ModuleType
 from typing import Any
 
+import flyte
 import httpx
 import pytest
 
@@ -89,38 +88,40 @@ async def test_interrupting_an_approval_closes_the_question(
     await until_stored("responses", b"run_ended")
 
 
-@pytest.fixture
-def in_pod(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.setenv("FLYTE_HITL_ENDPOINT", "https://forms.example.org")
-    monkeypatch.setenv("FLYTE_HITL_CHECK_ENDPOINT", "false")
-    with entered(task_context(tmp_path, mode="remote")):
-        yield
+async def run_in_pod(function: Callable[[], Awaitable[None]], folder: Path) -> None:
+    task = flyte.TaskEnvironment(name="pod").task(function)
+    with pytest.MonkeyPatch.context() as patch, entered(task_context(folder, mode="remote")):
+        patch.setenv("FLYTE_HITL_ENDPOINT", "https://forms.example.org")
+        patch.setenv("FLYTE_HITL_CHECK_ENDPOINT", "false")
+        await task.execute()
 
 
-@pytest.mark.usefixtures("in_pod")
 @pytest.mark.parametrize("step", ["listing", "printing", "waiting"])
 async def test_a_task_on_a_cluster_closes_the_question_of_a_canceled_call(
-    step: str, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+    step: str, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shorten(monkeypatch, abandoned_question=0.01)
 
-    await interrupt(step, proxy)
+    async def keeps_running() -> None:
+        await interrupt(step, proxy)
+        await until_stored("responses", b"run_ended")
 
-    await until_stored("responses", b"run_ended")
+    await run_in_pod(keeps_running, tmp_path)
 
 
-@pytest.mark.usefixtures("in_pod")
-@pytest.mark.parametrize("is_reusable", [False, True])
 async def test_a_failed_task_on_a_cluster_leaves_its_question_to_the_retry(
-    is_reusable: bool, proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     process = TaskProcess(monkeypatch)
-    if is_reusable:
-        monkeypatch.setitem(sys.modules, "flyte._internal.runtime.rusty", ModuleType("rusty"))
-        shorten(monkeypatch, abandoned_question=0.01)
+    shorten(monkeypatch, abandoned_question=0.5)
 
-    await interrupt("waiting", proxy)
-    await asyncio.sleep(0.5)
+    async def fails() -> None:
+        await interrupt("waiting", proxy)
+        raise ConnectionError
+
+    with pytest.raises(ConnectionError):
+        await run_in_pod(fails, tmp_path)
+    await asyncio.sleep(1.5)  # The process waits for a thread, or runs other tasks.
     await asyncio.to_thread(process.exit)
 
     assert stored("requests")

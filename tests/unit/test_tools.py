@@ -336,6 +336,41 @@ def test_a_call_that_was_running_needs_a_person_even_if_its_rule_fails_first(att
     assert bank.paid == [50]
 
 
+def refund_by_call_id(paid: list[str], errors: list[Exception]) -> Callable[[str], str]:
+    rule = failing_rule(errors, needs_person=False)
+
+    @hitl.requires_approval(hide=("call_id",), key=lambda call_id: call_id, when=rule)
+    def refund(call_id: str) -> str:
+        paid.append(call_id)
+        if call_id == "crash":
+            raise ConnectionError
+        return "Refunded."
+
+    return refund
+
+
+def test_a_call_that_was_running_needs_a_person_even_if_its_retry_has_a_new_key(attempt: Attempt) -> None:
+    paid: list[str] = []
+    with answers({"refund": False}):
+        with attempt(), pytest.raises(ConnectionError):
+            refund_by_call_id(paid, [])("crash")
+        with attempt():
+            refund = refund_by_call_id(paid, [hitl.Invalid("Not now.")])
+            assert all("may have run already" in refund(each) for each in ("crash", "retry"))
+    assert paid == ["crash"]
+
+
+def test_calls_with_new_keys_need_no_warning_after_a_restart(attempt: Attempt) -> None:
+    paid: list[str] = []
+    refund = refund_by_call_id(paid, [hitl.Invalid("Not now.")])
+    with answers({}):
+        for call_ids in ("12", "345"):
+            with attempt():
+                for each in call_ids:
+                    refund(each)
+    assert paid == list("2345")
+
+
 def test_replaying_two_failed_calls_runs_the_tool_once(attempt: Attempt) -> None:
     bank = Bank(when=failing_rule([hitl.Invalid("Not yet.")] * 2, needs_person=False))
     with answers({"refund": False}):

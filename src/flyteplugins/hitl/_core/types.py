@@ -162,7 +162,7 @@ _CHANNEL_DESCRIPTIONS = {
     Channel.CONDITION: "through a condition",
     Channel.TIMER: "by the deadline",
     Channel.WORKFLOW: "by the workflow",
-    Channel.RUN_ENDED: "because its run ended",
+    Channel.RUN_ENDED: "because its run ended or moved on",
 }
 
 

@@ -70,7 +70,7 @@ async def closed_error(request: Request, outcome: Response) -> RequestClosed:
     by = f" by {outcome.responder}" if outcome.responder else ""
     reason = _CLOSED_BECAUSE[outcome.status].format(by=by)
     if outcome.channel is Channel.RUN_ENDED:
-        reason = "The run has ended, so nothing is waiting for an answer."
+        reason = "The run has ended or moved on, so nothing is waiting for an answer."
     detail = f"Your answer to “{request.question.name}” came too late. {reason}"
     return await in_thread(_error_with_outcome, request, outcome, detail)
 

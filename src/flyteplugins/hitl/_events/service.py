@@ -425,7 +425,7 @@ class Service:
 
     async def end(self, request: Request) -> Response:
         """Closes a request because its run ended, unless it's already closed. A later run can ask it again."""
-        comment = "The run ended before anyone answered."
+        comment = "The run ended or moved on before anyone answered."
         return await self._close(request, status="cancelled", channel=Channel.RUN_ENDED, comment=comment)
 
     async def replace(self, request: Request, replaced_by: str) -> Response:

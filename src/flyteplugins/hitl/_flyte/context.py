@@ -16,15 +16,16 @@ import stat
 import sys
 import tempfile
 import threading
+import weakref
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from dataclasses import dataclass, field
-from functools import cache, partial
+from functools import cache, cached_property, partial
 from pathlib import Path
 from types import CoroutineType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import flyte
@@ -66,7 +67,7 @@ class Attempt:
         sections: The HTML of each event in the task's report, by request ID.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
         retried_calls: The hash and number of each tool call that left its number to a retry.
-        nonce: Tells this attempt's records from those of earlier ones.
+        nonce: Identifies the records that this attempt wrote.
     """
 
     earlier: RequestHistory = field(default_factory=RequestHistory)
@@ -93,6 +94,18 @@ class Attempt:
         with self._lock:
             heapq.heappush(self._undone.setdefault(what, []), number)
 
+    def is_running(self) -> bool:
+        """Whether the task's function has neither returned nor failed. The first call searches all objects."""
+        call = None if self._call is None else self._call()
+        return call is not None and call.cr_frame is not None
+
+    @cached_property
+    def _call(self) -> weakref.ref[CoroutineType[Any, Any, Any]] | None:
+        for call, variables in _running_tasks():
+            if "tctx" in variables and variables["tctx"].data.get(_ATTEMPT_KEY) is self:
+                return weakref.ref(call)
+        return None
+
 
 _script_attempt = Attempt()
 
@@ -115,11 +128,6 @@ def parent_of_conditions() -> ActionID | None:
 def is_in_pod() -> bool:
     """Whether this process runs on a cluster, where everything it prints goes to a log."""
     return is_remote() or kind_of_pod() is not None
-
-
-def is_in_reusable_container() -> bool:
-    """Whether this process outlives its tasks on a cluster. In other pods, a retry only starts after it has exited."""
-    return is_in_pod() and "flyte._internal.runtime.rusty" in sys.modules
 
 
 def require_task_context(settings: Settings) -> None:
@@ -149,15 +157,19 @@ def context_of_only_task() -> contextvars.Context | None:
     """For a thread that didn't inherit its task: the task that this process runs, if there is exactly one."""
     if threading.current_thread() is threading.main_thread() or "flyte._internal.runtime.taskrunner" not in sys.modules:
         return None
-    # Flyte has no list of running tasks, but it calls each task's function from this coroutine.
-    code = AsyncFunctionTaskTemplate.execute.__code__
-    frames = [each.cr_frame for each in gc.get_objects() if type(each) is CoroutineType and each.cr_code is code]
-    running = [frame.f_locals for frame in frames if frame is not None]
+    running = [variables for _, variables in _running_tasks()]
     if len(running) != 1 or not {"ctx", "tctx"} <= set(running[0]):
         return None
     found = contextvars.copy_context()
     found.run(running[0]["ctx"].replace_task_context(running[0]["tctx"]).__enter__)
     return found
+
+
+def _running_tasks() -> list[tuple[CoroutineType[Any, Any, Any], dict[str, Any]]]:
+    """Flyte has no list of running tasks, but it calls each from a coroutine. Returns these with their variables."""
+    code = AsyncFunctionTaskTemplate.execute.__code__
+    calls = [each for each in gc.get_objects() if type(each) is CoroutineType and each.cr_code is code]
+    return [(each, frame.f_locals) for each in calls if (frame := each.cr_frame) is not None]
 
 
 def warn_if_task_is_lost(tool: str) -> None:

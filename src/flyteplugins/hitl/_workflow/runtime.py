@@ -69,6 +69,8 @@ _EXIT_THREAD = "flyteplugins-hitl-exit"
 class RequestTracker:
     """Keeps track of this process's open requests, and closes those that nothing can wait for anymore.
 
+    In a pod, it only closes a request while its task is running. After that, the next attempt may need it.
+
     Args:
         is_busy: Whether the workflow is waiting for the store right now.
     """
@@ -81,6 +83,7 @@ class RequestTracker:
         self._open: dict[str, Request] = {}
         self._holders: defaultdict[str, list[weakref.finalize[..., object]]] = defaultdict(list)
         self._cancelled: set[str] = set()
+        self._attempts_in_pod: dict[str, context.Attempt] = {}
         self._releases: Counter[str] = Counter()
         self._asking: list[tuple[Origin, str]] = []
         self._closing: list[tuple[Origin, str]] = []
@@ -108,9 +111,14 @@ class RequestTracker:
         finalizer.atexit = False  # `close_all` handles the end of the process.
         with self._lock:
             join_request(request.request_id)
-            self._open[request.request_id] = request
+            self._add(request)
             self._holders[request.request_id].append(finalizer)
             self._cancelled.discard(request.request_id)
+
+    def _add(self, request: Request) -> None:
+        self._open[request.request_id] = request
+        if context.is_in_pod():
+            self._attempts_in_pod[request.request_id] = context.current_attempt()
 
     def wait_cancelled(self, request: Request) -> None:
         """Records that a wait was canceled. The request is closed once its event is gone too."""
@@ -120,7 +128,7 @@ class RequestTracker:
     def abandon(self, request: Request, holder: object) -> None:
         """Acts as if a wait was canceled and its holder was gone. The error's traceback may keep it in memory."""
         with self._lock:
-            self._open.setdefault(request.request_id, request)
+            self._add(self._open.get(request.request_id, request))
             self._cancelled.add(request.request_id)
             for finalizer in self._holders.get(request.request_id, ()):
                 if (alive := finalizer.peek()) and alive[0] is holder:
@@ -132,21 +140,17 @@ class RequestTracker:
             if self._open.pop(response.request_id, None):
                 leave_request(response.request_id)
             self._cancelled.discard(response.request_id)
+            self._attempts_in_pod.pop(response.request_id, None)
             del self._releases[response.request_id]
 
     def are_closed(self) -> bool:
         with self._lock:
             return not self._open
 
-    def leave_open(self) -> None:
-        """Forgets all requests, so that none is closed."""
-        with self._lock:
-            self._open.clear()
-
     async def close_all(self) -> None:
         """Closes all open requests, because the process is exiting."""
         with self._lock:
-            requests = tuple(self._open.values())
+            requests = [each for each in tuple(self._open.values()) if each.request_id not in self._attempts_in_pod]
 
         async def close(request: Request) -> None:
             with contextlib.suppress(HitlError):
@@ -182,6 +186,8 @@ class RequestTracker:
                 left -= step
         request_id, asked = request.request_id, (request.origin, request.question.name)
         async with self._slots.acquire():
+            if (attempt := self._attempts_in_pod.get(request_id)) and not await in_thread(attempt.is_running):
+                return
             # An outage also holds up the retry's own reads and writes, so the wait starts over.
             is_down = self._is_abandoned(request_id) and not await self._is_store_up()
             with self._lock:
@@ -288,7 +294,6 @@ class ProcessRuntime(Runtime):
         self._ended_runs = EndedRuns(self.service)
         self._process = os.getpid()
         self._inboxes: set[str] = set()
-        self._is_in_pod = context.is_in_pod()
         atexit.register(self._end)
         if sys.version_info < (3, 13) and parent_process() is not None and get_start_method() != "spawn":
             # These workers skip `atexit`. They run finalizers, and then wait for their threads.
@@ -311,17 +316,17 @@ class ProcessRuntime(Runtime):
                 text = format_question_for_log(request, self._url, link.endpoint, has_report=has_report)
             else:
                 text = f"“{clean_line(request.question.name)}” already has an outcome. Using that one."
-            if response is None and _may_close(request):
+            if response is None and not context.is_shared(request):
                 self._open_requests.hold(holder, request)
             await print_message(text)
             self._show_as_condition(link)
         elif response is not None:
             await print_message(format_outcome(request, response, self.service.clock.now(), is_earlier=True))
         else:
-            if _may_close(request):
-                self._open_requests.hold(holder, request)
-            else:
+            if context.is_shared(request):
                 await self.service.markers.add_keyed(context.inbox_of(request), request)
+            else:
+                self._open_requests.hold(holder, request)
             await terminal.ask(self.service, link)
             await self._announce_inbox(link)
         if self._app is not None:
@@ -377,7 +382,7 @@ class ProcessRuntime(Runtime):
 
     def abandon(self, request: Request, holder: object = None) -> None:
         terminal.abandon(request)
-        if _may_close(request):
+        if not context.is_shared(request):  # Otherwise, another script may still need it.
             self._open_requests.abandon(request, holder)
 
     def asking(self, origin: Origin, name: str) -> contextlib.AbstractAsyncContextManager[None]:
@@ -479,8 +484,6 @@ class ProcessRuntime(Runtime):
         if os.getpid() != self._process:
             return  # A fork inherits the exit handler, but not the app and the events.
         self.waiter.stop()
-        if self._is_in_pod:
-            self._open_requests.leave_open()  # The task's next attempt may need them.
         closing = [background.submit(each.close_all) for each in tuple(self._conditions.values()) if each]
         futures.wait(closing, _CLOSING_CONDITIONS_SECONDS)
         run_sync(self._open_requests.close_all())
@@ -490,11 +493,6 @@ class ProcessRuntime(Runtime):
             delete_process_lock()
         flush_stderr()
         _end_by_sigint_after_ctrl_c()
-
-
-def _may_close(request: Request) -> bool:
-    """Whether no other script, and no other attempt of the task, can be waiting for a request of this process."""
-    return not context.is_shared(request) and not context.is_in_reusable_container()
 
 
 def _end_by_sigint_after_ctrl_c() -> None:

@@ -52,12 +52,12 @@ class ToolCall:
     finds the records of its earlier calls. Two rules cover an agent that retries a call:
 
     1. A call that ends without an answer, a result or a start leaves its number to the next identical call.
-    2. A restarted agent may replay both the call and its retry. So after a call that was retried in an earlier attempt,
-       each new identical call needs a person, who is warned.
+    2. A restarted agent may replay both the call and its retry. So if rule 1 applied to a call in an earlier attempt,
+       each new identical call after it needs a person, who is warned.
 
     The records of a call:
 
-    - `retried`: rule 1 applied.
+    - `retried`: the call left its number to a retry.
     - `asked`: a person was asked, so no rule may approve the call anymore.
     - `warned`: the question says that the call may have run already.
     - `start.N` and `result`: the tool was started for the Nth time, and has finished.
@@ -97,18 +97,23 @@ class ToolCall:
 
     async def _claim_numbered(self) -> bool:
         """Like `_claim`, but applies the rules for retries."""
-        was_retried = False
+        was_retried = False  # In an earlier attempt.
         try:
             self._links = await self._retry(self._runtime.service.links)
-            was_retried = await self._was_retried_in_earlier_attempt()
+            if (self._content, self._number) in self._attempt.retried_calls:
+                was_retried = not await self._record_retry()
+            else:
+                was_retried = await self._read(f"{self._numbered_id}/retried", Record) is not None
             await self._prepare()
+            was_retried &= self._id == self._numbered_id  # With a key, the number doesn't matter.
             may_run = await self._claim()
         except BaseException as error:
-            if not (isinstance(error, Declined) and self._was_asked):
-                await self._leave_number(error)
-            elif was_retried or self._may_have_run:
+            is_answer = isinstance(error, Declined) and self._was_asked
+            if (isinstance(error, Declined) and self._may_have_run) or (is_answer and was_retried):
                 # If the model tries again, no rule may let that call through.
                 self._attempt.uncertain_calls.add(self._content)
+            if not is_answer:
+                await self._leave_number(error)
             raise
         if was_retried:
             self._attempt.uncertain_calls.add(self._content)
@@ -126,17 +131,12 @@ class ToolCall:
         self._attempt.undo_count(self._number, self._origin.action, self._content)
         # After a cancellation or a store error, there is no time to write this, so the retry does it.
         if isinstance(error, Exception) and not isinstance(error, StoreError):
-            await self._was_retried_in_earlier_attempt()
+            await self._record_retry()
 
-    async def _was_retried_in_earlier_attempt(self) -> bool:
-        """Reads the `retried` record, or creates it if this attempt has used the number before."""
-        name, nonce = f"{self._numbered_id}/retried", self._attempt.nonce
-        record: Record | None
-        if (self._content, self._number) in self._attempt.retried_calls:
-            record, _ = await self._create(name, Record(nonce=nonce))
-        else:
-            record = await self._read(name, Record)
-        return record is not None and record.nonce != nonce
+    async def _record_retry(self) -> bool:
+        """Returns whether this attempt is the first to do so."""
+        record, _ = await self._create(f"{self._numbered_id}/retried", Record(nonce=self._attempt.nonce))
+        return record.nonce == self._attempt.nonce
 
     @property
     def _numbered_id(self) -> str:
