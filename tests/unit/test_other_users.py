@@ -6,6 +6,7 @@ import asyncio
 import os
 import re
 import socket
+import subprocess
 import sys
 import time
 import webbrowser
@@ -193,3 +194,17 @@ def test_nobody_else_can_bind_the_port_of_a_script_on_another_ipv6_address(tmp_p
         stranger.setsockopt(socket.IPPROTO_IP, 15, 1)  # `IP_FREEBIND`, because this machine lacks the address.
         with pytest.raises(OSError, match="in use"):
             stranger.bind(("fd00::1", app.port))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only on Linux does the app reserve all IPv6 addresses.")
+def test_nobody_else_can_bind_the_port_of_a_public_app_on_an_ipv6_address(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "flyteplugins.hitl.app", "--host=0.0.0.0", "--port=0", f"--store={tmp_path}"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as app, socket.socket(socket.AF_INET6) as stranger:
+        try:
+            assert app.stdout is not None
+            port = int(app.stdout.readline().rpartition(b":")[2])
+            stranger.setsockopt(socket.IPPROTO_IP, 15, 1)  # `IP_FREEBIND`, because this machine lacks the address.
+            with pytest.raises(OSError, match="in use"):
+                stranger.bind(("fd00::1", port))
+        finally:
+            app.terminate()

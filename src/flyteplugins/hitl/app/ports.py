@@ -34,7 +34,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
             try:
                 listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
                 port = listener.getsockname()[1]
-                is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved, _IPV6_HOST)
+                is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
             except OSError as error:
                 if error.errno != errno.EADDRINUSE:
                     raise
@@ -51,7 +51,7 @@ def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
     with ExitStack() as on_error:
         listener, reserved = on_error.enter_context(bind(host, port)), on_error.enter_context(ExitStack())
         if host == "0.0.0.0" and not _reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
-            raise OSError("another program has this port on [::1], where browsers look for `localhost` first")
+            raise OSError("another program has this port on IPv6, which browsers try first")
         if sys.platform == "linux":  # Lets `take_port` reuse the port while old connections are still closing.
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         on_error.pop_all()
@@ -88,12 +88,12 @@ def _bind_next_to(listener: socket.socket, reserved: ExitStack, host: str) -> bo
     return True
 
 
-def _reserve_ipv6(port: int, reserved: ExitStack, host: str = "::1") -> bool:
+def _reserve_ipv6(port: int, reserved: ExitStack) -> bool:
     """Keeps others off a port on IPv6, which browsers and SSH try first for `localhost`. `False` if it's taken."""
     try:
         holder = reserved.enter_context(socket.socket(socket.AF_INET6))
         holder.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-        holder.bind((host, port))
+        holder.bind((_IPV6_HOST, port))
     except OSError as error:
         return error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
     return True

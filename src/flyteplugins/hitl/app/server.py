@@ -40,7 +40,7 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import Proofs, max_connections
+from .state import Proofs, max_connections, running_servers
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -247,6 +247,8 @@ class _Server(uvicorn.Server):
             return record.thread != thread or not is_noise
 
         with ExitStack() as filters:
+            running_servers.add(self)
+            filters.callback(running_servers.remove, self)
             for log in map(logging.getLogger, ("uvicorn.error", "python_multipart.multipart")):
                 log.addFilter(is_relevant)
                 filters.callback(log.removeFilter, is_relevant)
@@ -259,6 +261,12 @@ class _Server(uvicorn.Server):
         self._loading = asyncio.create_task(in_thread(load_templates))
 
     async def on_tick(self, counter: int) -> bool:
+        # Another app may have started, which makes this one's share smaller.
+        if (excess := len(self.server_state.connections) - max_connections()) > 0:
+            ours = (each for each in self.server_state.connections if isinstance(each, Connection))
+            silent = [each for each in ours if each.is_waiting() and each.owner() is None]
+            for each in sorted(silent, key=lambda each: each.active_at)[:excess]:
+                each.transport.abort()
         memory, replies = _memory_bytes(), self.server_state.total_requests
         # Without requests, it's the script around the app that needs more memory.
         if self.server_state.tasks or replies > self._replies or memory < self._memory:

@@ -46,14 +46,19 @@ ANYONE = "anyone"
 """The owner of all requests without valid credentials."""
 
 
+running_servers: set[object] = set()
+"""A script starts another app whenever its settings change."""
+
+
 def max_connections() -> int:
-    """The number of connections to allow: at most a quarter of the files that this process may open."""
+    """The number of connections per app. Together, they get at most a quarter of the files this process may open."""
     try:
         import resource
     except ImportError:  # Windows has no such limit.
         return _MAX_CONNECTIONS
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return _MAX_CONNECTIONS if files == resource.RLIM_INFINITY else max(16, min(_MAX_CONNECTIONS, files // 4))
+    share = files // 4 // max(1, len(running_servers))
+    return _MAX_CONNECTIONS if files == resource.RLIM_INFINITY else max(16, min(_MAX_CONNECTIONS, share))
 
 
 class Limits:
