@@ -16,6 +16,7 @@ from tests.support.browser import (
     accepted,
     accessibility_faults,
     check_accessible,
+    click_twice,
     hold,
     wait_until_held,
     watched_page,
@@ -302,6 +303,17 @@ def test_submitting_first_shows_new_decisions_of_others(app: LocalApp, no_js_pag
     no_js_page.get_by_role("button", name="Submit").click()
     expect(accepted(no_js_page)).to_be_visible()
     assert app.value(request) == [True, False]
+
+
+def test_the_form_still_shows_its_decision_if_submitting_fails(app: LocalApp, no_js_page: Page) -> None:
+    request = app.review(texts(1), int)
+    save_decisions(app, request, {0: 1})
+    app.open(no_js_page, request)
+    save_decisions(app, request, {0: 2})
+    no_js_page.get_by_role("button", name="Submit").click()
+
+    expect(no_js_page.get_by_role("alert")).to_contain_text("made decisions on")
+    expect(no_js_page.locator("#value")).to_have_value("2")
 
 
 def test_review_without_javascript(app: LocalApp, no_js_page: Page) -> None:
@@ -632,6 +644,24 @@ def test_repeated_saves_during_a_stall_do_not_decide_the_next_item(app: LocalApp
     save.click()
     wait_until_held(page, held, 2)
     expect(page.locator("#live")).to_be_hidden()
+
+
+def test_a_double_click_or_a_held_key_decides_one_item(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(3))
+    app.open(page, request)
+    ready(page)
+
+    click_twice(page.get_by_role("button", name="Approve"), lambda: heading(page, 2, 3))
+    for _ in range(3):
+        page.keyboard.down("n")
+        heading(page, 3, 3)
+    page.keyboard.up("n")
+    page.keyboard.press("y")
+    page.keyboard.press("Enter")
+    confirm(page, "Submit")
+
+    expect(accepted(page)).to_be_visible()
+    assert app.value(request) == [True, False, True]
 
 
 def test_a_repeated_key_does_not_decide_an_item_that_loads_late(app: LocalApp, page: Page) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
@@ -182,3 +183,16 @@ def tab_to(page: Page, target: Locator) -> None:
         if target.evaluate("element => element === document.activeElement"):
             return
     raise AssertionError(f"Tab doesn't reach {target}.")
+
+
+def click_twice(button: Locator, between: Callable[[], object]) -> None:
+    """Double-clicks, so slowly that the page can react to the first click."""
+    box, session = button.bounding_box(), button.page.context.new_cdp_session(button.page)
+    assert box is not None
+    now = time.time()
+    for count in (1, 2):
+        for kind in ("mousePressed", "mouseReleased"):
+            place = {"x": box["x"] + 9, "y": box["y"] + 9, "button": "left", "clickCount": count}
+            # With its own time, the test doesn't depend on the speed of the machine.
+            session.send("Input.dispatchMouseEvent", {"type": kind, "timestamp": now + 0.2 * count, **place})
+        between()

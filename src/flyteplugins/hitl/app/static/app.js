@@ -6,6 +6,7 @@ const CHECK_HIDDEN_EVERY_MS = 60000;
 const CHECK_TAKES_AT_MOST_MS = 10000;
 const LOADING_TAKES_AT_MOST_MS = 30000;
 const DOUBLE_CLICK_MS = 300;
+const SLOW_DOUBLE_CLICK_MS = 500; // The default limit on Windows and macOS.
 const REPEAT_MS = 1300; // Impatient people click about once a second.
 const PORT_IS_KEPT_MS = 800; // A script keeps its port for a second after its last proof.
 const SOON_MS = 5 * 60 * 1000;
@@ -332,6 +333,18 @@ function ignoreLeftoverInput() {
   });
 }
 
+// After these clicks, the next item or row takes the place of the last one. A double click must not hit both.
+function ignoreDoubleClicks() {
+  let clickedAt = -Infinity;
+  document.addEventListener("click", (event) => {
+    if (!event.target.closest('.review-decision button:not([name="action"]), button[value^="remove:"], .table-remove')) return;
+    if (event.detail > 1 && event.timeStamp - clickedAt < SLOW_DOUBLE_CLICK_MS) {
+      event.preventDefault();
+      event.stopPropagation();
+    } else clickedAt = event.timeStamp;
+  }, true);
+}
+
 // Deletes this tab's drafts once the app has the answer.
 function forgetDrafts(question) {
   try {
@@ -346,6 +359,7 @@ const live = document.getElementById("live");
 const clockDifference = live ? Date.parse(live.dataset.now) - Date.now() : 0;
 countDown();
 ignoreLeftoverInput();
+ignoreDoubleClicks();
 const sent = document.querySelector("[data-sent]");
 if (sent) forgetDrafts(sent.dataset.sent);
 const connection = live && new Connection(live.dataset);

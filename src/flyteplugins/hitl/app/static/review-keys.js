@@ -16,6 +16,7 @@ function pressKey(review, event) {
 
 function actionOfKey(review, event, target) {
   const isWithControl = event.ctrlKey || event.metaKey;
+  if (event.key === "Enter" && event.repeat) return null;
   if (event.key === "Enter" && isWithControl && !review.isChoice) return () => review.place.querySelector("form").requestSubmit();
   if (target.closest("input:not([type=checkbox], [type=radio]), textarea, select, [contenteditable]")) return null;
   if (isWithControl && event.key.toLowerCase() === "z") return () => review.undo();
@@ -24,7 +25,9 @@ function actionOfKey(review, event, target) {
   const key = event.key.length === 1 ? event.key.toLowerCase() : event.key;
   // Arrow keys switch between radio buttons.
   if (key.startsWith("Arrow") && target.closest("input")) return null;
-  return choiceOfKey(review, key) || commandOfKey(review, key);
+  const choice = choiceOfKey(review, key);
+  // A key that is held down must not decide items that nobody has seen.
+  return choice && event.repeat ? null : choice || commandOfKey(review, key);
 }
 
 function choiceOfKey(review, key) {

@@ -66,6 +66,7 @@ class TableEditor {
     this.tools = made("div", "table-tools", { role: "group", "aria-label": "Rows and changes" });
     this.addButton = button("Add row", () => this.addRow());
     this.removeButton = button("Remove row", () => this.removeOrRestore());
+    this.removeButton.classList.add("table-remove");
     this.undoButton = button("Undo", () => model.undo());
     this.redoButton = button("Redo", () => model.redo());
     this.tools.append(this.addButton, this.removeButton, this.undoButton, this.redoButton, this.filterBox());
