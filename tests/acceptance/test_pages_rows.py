@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import date, datetime, timezone
 
 import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect
+from pydantic import Field, create_model
 
-from tests.support.browser import Watched, accepted, hold, send, wait_until_held, watched_page
+from tests.support.browser import Watched, accepted, click_twice, hold, send, wait_until_held, watched_page
 from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
@@ -180,3 +181,43 @@ def test_an_answer_that_waits_for_a_row_is_not_sent_with_other_values(app: Local
 
     expect(page.locator("#live")).to_contain_text("the form has changed")
     assert app.is_open(request)
+
+
+def test_a_double_click_removes_one_row(app: LocalApp, page: Page) -> None:
+    request = app.ask(Tour, initial=TOUR)
+    app.open(page, request)
+
+    click_twice(page.get_by_role("button", name="Remove stop 1"), lambda: expect_places(page, "Ely", "York"))
+    send(page)
+
+    assert request.wait() == Tour(3, [Stop("Ely", 20), Stop("York", 30)])
+
+
+@dataclass
+class Bucket:
+    delete_at: datetime | None
+    tags: list[str]
+
+
+def test_a_cleared_time_stays_empty_if_a_row_is_removed(app: LocalApp, page: Page) -> None:
+    request = app.ask(Bucket, initial=Bucket(datetime(2027, 1, 2, 3, 4, 5, 678901, timezone.utc), ["old"]))
+    app.open(page, request)
+
+    page.locator("[id='value.delete_at']").fill("")
+    page.locator("button[value^='remove:']").click()
+    expect(page.locator("button[value^='remove:']")).to_have_count(0)
+    send(page)
+
+    assert request.wait() == Bucket(None, [])
+
+
+def test_a_field_can_have_any_name(app: LocalApp, page: Page) -> None:
+    name = 'og:price\n"net"\r~2'
+    model = create_model("Product", prices=(list[int], Field(alias=name)))
+    request = app.ask(model, initial={name: [1, 2]})
+    app.open(page, request)
+
+    page.locator("button[value^='remove:']").first.click()
+    send(page)
+
+    assert request.wait().prices == [2]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import enum
+import tracemalloc
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -41,6 +42,7 @@ from pydantic import (
     model_validator,
 )
 from pydantic.json_schema import SkipJsonSchema
+from typing_extensions import TypedDict
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import DeadlinePassed, InvalidParameter, UnsupportedType
@@ -1117,3 +1119,48 @@ def test_one_field_cannot_have_both_naive_and_aware_values() -> None:
 def test_a_value_with_too_many_control_characters_is_rejected_before_anyone_edits_it() -> None:
     with pytest.raises(InvalidParameter, match="control characters"):
         ask(list[str], ["\x1b" * 60_000] * 2)
+
+
+class OnDay(TypedDict):
+    kind: Literal["day"]
+    when: date
+
+
+class InWords(TypedDict):
+    kind: Literal["words"]
+    when: str
+
+
+@pytest.mark.parametrize(
+    ("data_type", "initial", "answer"),
+    [
+        (
+            Annotated[OnDay | InWords, Field(discriminator="kind")],
+            {"kind": "day", "when": date(2026, 1, 1)},
+            {"kind": "words", "when": "2026-01-01"},
+        ),
+        (tuple[list[date], list[str]], ([date(2026, 1, 1)], ["x"]), ([], ["2026-01-01"])),
+    ],
+)
+def test_text_that_looks_like_an_initial_date_stays_text(data_type: Any, initial: Any, answer: Any) -> None:
+    event = ask(data_type, initial)
+    answer_with_json(event, answer)
+
+    assert event.wait() == answer
+
+
+def test_deep_lists_are_not_read_again_at_each_level() -> None:
+    def peak_memory(depth: int) -> int:
+        nested: Any = ["two\r\nlines" * 9000]
+        for _ in range(depth):
+            nested = [nested, 1]
+        event = ask(dict, {"deep": nested, "name": "a"})
+        answer_with_json(event, {"deep": nested, "name": "b"})
+        tracemalloc.start()
+        try:
+            assert event.wait() == {"deep": nested, "name": "b"}
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    assert peak_memory(60) < 3 * peak_memory(6)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import dataclasses
 import json
+import marshal
 import math
 import operator
 import pickle
@@ -46,6 +47,9 @@ UNKNOWN: Any = object()
 _JSON_TYPES = (str, int, float, list, dict)
 _SEQUENCES = (list, tuple, deque)
 _SETS = (set, frozenset)
+
+_MAX_MATCHED_DEPTH = 3
+"""Deeper lists of plain JSON are merged by position. Matching rows reads all their content again at each level."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -255,6 +259,8 @@ class ValueEditor:
         if answer is None and _is_secret(original):  # A validator may have taken the empty field for no secret.
             return original if edits.sent_at(path) == "" else None
         before = original if baseline is UNKNOWN or edits.is_raw else baseline
+        if baseline is not UNKNOWN and isinstance(answer, str) and not isinstance(baseline, str):
+            return answer  # It may look like the date that was there before a person chose another variant.
         is_untouched = before is answer or self._text(before) == self._text(answer)
         return original if is_untouched and _is_like(original, as_python(answer), edits) else answer
 
@@ -327,6 +333,11 @@ class ValueEditor:
     def _merge_list(self, original: Any, baseline: Any, answer: Any, edits: Edits, path: Path) -> Any:
         if original is answer:
             return _container_like(original, [self.merge(part, part, part, edits) for part in original])
+        is_deep = len(path) > _MAX_MATCHED_DEPTH and any(type(part) in (list, dict) for part in answer)
+        if is_deep and format_path(path) not in edits.rows and _are_plain_lists(original, baseline, answer):
+            rows = enumerate(zip(original, baseline, answer, strict=False))
+            merged = [self.merge(mine, before, part, edits, (*path, row)) for row, (mine, before, part) in rows]
+            return [*merged, *answer[len(merged) :]]
         own_texts, new_texts = list(map(self._text, original)), list(map(self._text, answer))
         before, texts, items = [UNKNOWN] * len(original), own_texts, list(answer)
         if isinstance(baseline, _SEQUENCES) and len(baseline) == len(original):
@@ -418,6 +429,15 @@ class ValueEditor:
 
 def _by_class(known: Mapping[type, Any], value: Any) -> Any:
     return next((known[cls] for cls in type(value).__mro__ if cls in known), None) if known else None
+
+
+def _are_plain_lists(*values: Any) -> bool:
+    """Whether values are lists that only contain built-in types."""
+    try:
+        marshal.dumps(values)  # Much faster than walking through them in Python.
+    except ValueError:
+        return False
+    return all(type(each) is list for each in values)
 
 
 def _member(original: Any, name: str, alias: str) -> Any:

@@ -123,12 +123,22 @@ class FormEntries:
         return FormEntries((*(pair for pair in self._pairs if pair[0] != name), *((name, text) for text in texts)))
 
 
+_NAME_ESCAPES = {"~": "~0", ".": "~1", ":": "~2", '"': "~3", "\n": "~4", "\r": "~5", "\0": "~6"}
+"""Dots separate the steps of a name, and colons the parts of a button's value. Browsers change the other characters."""
+
+_ESCAPE_TABLE = str.maketrans(_NAME_ESCAPES)
+
+
 def nested_name(name: str, step: str | int) -> str:
-    return f"{name}.{format_path([step])}"
+    return f"{name}.{str(step).translate(_ESCAPE_TABLE)}"
 
 
 def path_of(name: str) -> Path:
-    return tuple(step.replace("~1", ".").replace("~0", "~") for step in name.split(".")[1:])
+    """Splits the name of a field, or a path from `format_path`."""
+    steps = name.split(".")[1:]
+    for character, escape in reversed(_NAME_ESCAPES.items()) if "~" in name else ():
+        steps = [step.replace(escape, character) for step in steps]
+    return tuple(steps)
 
 
 def initial_row(name: str) -> int | None:

@@ -511,8 +511,10 @@ class ClockType(FormatType):
         return super().parse_form(entries, name)
 
     def field(self, context: FieldContext) -> FormField:
-        exact = context.entries.one(nested_name(context.name, EXACT)) or ""
-        return replace(super().field(context), exact=exact[:_MAX_EXACT_CHARACTERS])
+        field = super().field(context)
+        # If a person has cleared the field, the page's script would fill it from the hidden entry.
+        exact = (field.text and context.entries.one(nested_name(context.name, EXACT))) or ""
+        return replace(field, exact=exact[:_MAX_EXACT_CHARACTERS])
 
     def attributes(self) -> dict[str, str]:
         return {"type": self.input_type, "step": "any"}
