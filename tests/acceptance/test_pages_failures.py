@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from flyte.io import File
 from playwright.sync_api import Browser, Page, expect
 
 from tests.support.browser import accepted, add_comment, check_accessible, hold, send, wait_until_held, watched_page
-from tests.support.proxies import FaultProxy, fault_proxy
+from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
 from tests.support.sites import LocalApp, local_app
 from tests.support.stores import RunningStore, use_env
 
@@ -66,6 +67,20 @@ def test_send_again_after_an_outage_of_the_store(browser: Browser, proxy: FaultP
         expect(accepted(page)).to_be_visible()
         assert app.value(request) == text
         assert watched.sent("POST", "/submit") == 2
+
+
+def test_files_are_asked_for_again_after_an_outage(
+    browser: Browser, proxy: FaultProxy, s3_server: RunningStore
+) -> None:
+    with local_app(s3_server.fresh()) as app, watched_page(browser, app.endpoint, java_script_enabled=False) as watched:
+        page, request = watched.page, app.ask(list[File])
+        app.open(page, request)
+        page.set_input_files("input[type=file]", {"name": "receipt.txt", "mimeType": "text/plain", "buffer": b"5"})
+        proxy.fail(matching("GET", "/responses/"), Fault.status(403), times=100)
+        send(page)
+
+        expect(page.get_by_text("Error 503")).to_be_visible()
+        expect(page.locator("main")).to_contain_text("receipt.txt")
 
 
 def test_the_page_still_says_that_an_answer_was_not_sent_when_the_app_is_back(app: LocalApp, browser: Browser) -> None:

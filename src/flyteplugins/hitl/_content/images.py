@@ -6,11 +6,11 @@ import io
 import struct
 import threading
 import zlib
+from contextlib import suppress
 from typing import Any
 
 from pydantic import JsonValue
 
-from .._storage.objects import is_disk_down
 from .._text import first_line, type_of
 from ..show import Figure, Image
 from .attachments import (
@@ -78,13 +78,13 @@ def _pixels(source: Source) -> tuple[int, int]:
 
     # The library would need gigabytes for a crafted AVIF file, to find its rotation or to read a long header.
     is_avif = source.media_type == "image/avif"
-    try:
-        with io.BytesIO(source.head(1024 * 1024)) if is_avif else source.open() as file:
-            width, height = imagesize.get(file, exif_rotation=not is_avif)
-    except Exception as error:  # Damaged files make the library raise anything.
-        if is_disk_down(error):
-            raise
-        width, height = -1, -1
+    head = source.head(1024 * 1024)  # The library hides read errors, so it only gets the file if this isn't enough.
+    width, height = -1, -1
+    with suppress(Exception):  # Damaged files make the library raise anything.
+        width, height = imagesize.get(io.BytesIO(head), exif_rotation=not is_avif)
+    if width < 1 and not is_avif:
+        with source.open() as file, suppress(Exception):
+            width, height = imagesize.get(file)
     if width < 1 or height < 1:
         raise CannotShow(
             f"it looks like {source.media_type}, but its size can't be read, so it is incomplete or damaged. Check the "

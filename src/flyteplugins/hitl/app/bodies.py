@@ -36,8 +36,6 @@ from ..errors import (
     MalformedBody,
     MediaTypeRefused,
     RequestClosed,
-    StoreUnavailable,
-    TooManyRequests,
     UploadTooLarge,
 )
 from .state import (
@@ -530,7 +528,6 @@ async def _read_form_with_files(
             http_request.state.attempt = FormAttempt(body=body, request=request if is_visible else None)
             # If the question is closed, the route reports it, with everything that was typed.
             with contextlib.suppress(RequestClosed):
-                await state_of(http_request).service.check_open(request)
                 await _store_files(http_request, request, body, files)
             return body
         finally:
@@ -540,18 +537,18 @@ async def _read_form_with_files(
 
 async def _store_files(http_request: HttpRequest, request: Request, body: FormBody, files: list[FilePart]) -> None:
     """Stores files, and adds the IDs of the uploads to the entries of the form."""
+    body.lost = tuple((name, file.filename or "") for name, file in files)  # Any step may fail.
+    await state_of(http_request).service.check_open(request)
     errors: list[FieldError] = []
-    for number, (name, file) in enumerate(files):
+    for name, file in files:
         try:
             upload_id = await _store_file(http_request, request, name, file)
         except InvalidAnswer as error:
             errors.extend(error.errors)
-        except (StoreUnavailable, TooManyRequests):
-            body.lost = tuple((name, file.filename or "") for name, file in files[number:])
-            raise
         else:
             # New uploads go last, because a field for one file takes the last one.
             body.entries = FormEntries((*body.entries, (name, upload_id)))
+        body.lost = body.lost[1:]
     if errors:
         raise InvalidAnswer(*errors)
 
