@@ -172,6 +172,17 @@ async def test_a_changed_question_replaces_one_that_was_asked_on_the_second_try(
     assert await old.status.aio() == "replaced"
 
 
+async def test_a_question_that_was_skipped_does_not_replace_the_next_one(proxy: FaultProxy, tmp_path: Path) -> None:
+    with entered(task_context(tmp_path)):
+        await interrupt("before storing", proxy)
+        other = await hitl.new_event.aio("approval", hitl.Approval, prompt="Delete?")
+
+    with entered(task_context(tmp_path)):
+        await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?")
+
+    assert await other.status.aio() == "pending"
+
+
 @pytest.mark.parametrize("folder", ["/responses/", "/00000000.json", "/00000001.json"])
 async def test_the_next_run_continues_a_review_even_if_the_store_says_that_it_is_missing(
     folder: str, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

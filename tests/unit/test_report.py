@@ -127,14 +127,16 @@ async def test_a_report_loses_its_links_if_others_take_over_its_folder(service: 
 @pytest.mark.asyncio
 @pytest.mark.parametrize("mode", [0o777, 0o775])
 async def test_no_report_is_written_if_others_can_replace_its_folder(
-    service: Service, in_task: Path, mode: int, monkeypatch: pytest.MonkeyPatch
+    service: Service, in_task: Path, mode: int, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
+    monkeypatch.setattr(context, "_script_attempt", context.Attempt())  # Each process only warns once.
     monkeypatch.setattr("grp.getgrgid", lambda number: grp.struct_group(("users", "", number, [])))
     link = await link_to(service, question())
     in_task.parent.parent.chmod(mode)
 
     await show_in_report(link, None)
 
+    assert "Other users may be able to replace" in caplog.text
     assert REPORT_TAB not in flyte.report.current_report().tabs
 
 

@@ -83,11 +83,16 @@ class Attempt:
 
     def count(self, *what: str) -> int:
         """Increments a counter, and returns its new value."""
+        if number := self.reuse_count(*what):
+            return number
         with self._lock:
-            if self._undone.get(what):
-                return heapq.heappop(self._undone[what])
             self._counts[what] += 1
             return self._counts[what]
+
+    def reuse_count(self, *what: str) -> int | None:
+        """Takes the lowest number that was passed to `undo_count`, if there is one."""
+        with self._lock:
+            return heapq.heappop(self._undone[what]) if self._undone.get(what) else None
 
     def undo_count(self, number: int, *what: str) -> None:
         """Makes `count` return `number` again before any higher one."""
@@ -281,6 +286,7 @@ async def show_in_report(link: FormLink, response: Response | None) -> None:
     attempt.sections[request_id] = await in_thread(_section, link, response)
     folder = _local_report_folder()
     if folder is not None and not _protect_report(folder):
+        _warn_of_shared_folder(folder)
         return  # Others could read the report, or replace it with a link to one of this user's files.
 
     def content() -> str:
@@ -381,6 +387,16 @@ def _protect_report(folder: Path) -> bool:
         return not any(map(_is_replaceable, (folder, folder.resolve())))
     except OSError:
         return False
+
+
+def _warn_of_shared_folder(folder: Path) -> None:
+    if os.path.exists(folder) and _script_attempt.count("shared folder") == 1:
+        logger.warning(
+            "Other users may be able to replace Flyte's files in %s, so the report gets no links. They could also "
+            "change a file after you have approved it. Run with `flyte.with_runcontext(raw_data_path=...)` and a "
+            "folder that only you can open.",
+            folder,
+        )
 
 
 def _is_replaceable(folder: Path) -> bool:

@@ -317,7 +317,9 @@ def _next_turn(options: Mapping[str, Any]) -> int:
     """Counts the questions with one name. Call it before any `await`, so that a restart counts in the same order."""
     if options["idempotency_key"] is not None:
         return 1
-    return context.current_attempt().count(context.current_origin(None).action, _validate_name(options["name"]))
+    attempt, place = context.current_attempt(), (context.current_origin(None).action, _validate_name(options["name"]))
+    # A question that failed keeps its turn, even if the caller goes on to another one.
+    return attempt.reuse_count(*place, "turn", str(options["prompt"])) or attempt.count(*place)
 
 
 async def create_event(
@@ -369,7 +371,7 @@ async def create_event(
 
     def undo_turn(kind: object, error: BaseException | None, traceback: object) -> None:
         if key is None and not isinstance(error, InvalidParameter):  # Then the caller would skip the question.
-            attempt.undo_count(turn, origin.action, question.name)
+            attempt.undo_count(turn, origin.action, question.name, "turn", question.prompt)
 
     # If this fails and the caller tries again, it must get the numbers that a restart would use.
     async with runtime.asking(origin, question.name), AsyncExitStack() as on_error:
