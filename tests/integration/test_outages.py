@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
@@ -133,6 +134,15 @@ async def test_gives_up_soon_if_the_store_refuses(
         await hitl.new_event.aio("deploy", data_type=bool)
 
     assert 60 < caught.value.retry_for_seconds <= 90  # An outage of a minute may look like this, too.
+
+
+async def test_a_large_review_is_asked_if_one_server_refuses_its_calls(proxy: FaultProxy) -> None:
+    calls = itertools.count()
+    proxy.fail(lambda method, path, _: "/items/" in path and next(calls) % 7 == 0, Fault.status(403), times=10_000)
+
+    review = await asyncio.wait_for(hitl.new_review.aio(list(range(2000))), 60)
+
+    await review.cancel.aio()
 
 
 async def test_a_404_from_a_gateway_does_not_hide_an_outcome(proxy: FaultProxy) -> None:

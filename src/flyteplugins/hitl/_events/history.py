@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import math
 import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 
 from .._core.concurrency import Once, gather_limited
 from .._core.types import Channel
 from .._storage.records import LARGE_BYTES, Request, Response, path_by_origin
-from .._storage.store import Store
-from ..errors import DamagedRecord, StoreUnavailable
+from .._storage.store import Store, retry_if_refused
+from ..errors import DamagedRecord
 
 _FOLDER = "requests"
 _READS_AT_ONCE = 64
@@ -36,16 +36,11 @@ def was_abandoned(response: Response | None) -> bool:
 async def list_requests(store: Store, origin_id: str | None = None) -> list[Request]:
     """All requests of a store or of one origin, the oldest first. Damaged records are skipped."""
 
-    async def read(path: str, tries: int = 3) -> Request | None:
+    async def read(path: str) -> Request | None:
         try:
-            request = await store.read_expected(path, Request)
+            request = await retry_if_refused(partial(store.read_expected, path, Request))
         except DamagedRecord:
             return None
-        except StoreUnavailable as error:
-            # The store doesn't retry errors like 403. If a few calls get one, a long list would never be complete.
-            if tries == 1 or error.retry_for_seconds == math.inf:
-                raise
-            return await read(path, tries - 1)
         # Someone may have copied a record within its folder.
         return request if request is not None and request_path(request.request_id) == path else None
 

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import accumulate, islice
 from operator import attrgetter
 from typing import TYPE_CHECKING
@@ -43,7 +44,7 @@ from .._storage.records import (
     Submitting,
     canonical_json,
 )
-from .._storage.store import Store, new_nonce, reserve_memory
+from .._storage.store import Store, new_nonce, reserve_memory, retry_if_refused
 from ..errors import (
     BodyTooLarge,
     DamagedRecord,
@@ -363,7 +364,7 @@ class ItemStore:
             async with self._uploads.acquire():
                 await self._store.create(path, chunk)
 
-        await gather_limited(map(put, chunks))
+        await gather_limited(retry_if_refused(partial(put, each)) for each in chunks)
 
     async def items(self, review: Review, start: int = 0, count: int | None = None) -> Sequence[Item]:
         """Reads some items of a review, in order.
@@ -384,7 +385,7 @@ class ItemStore:
 
     async def _read(self, chunk: Chunk) -> Items:
         path = _items_path(chunk.digest)
-        found = await self._store.read_expected(path, Items)
+        found = await retry_if_refused(partial(self._store.read_expected, path, Items))
         if found is None or (found.digest(), len(found.items)) != (chunk.digest, chunk.count):
             problem = "is missing" if found is None else "contains different items than the question"
             raise DamagedRecord(f"{path} {problem}, so the review can't be shown. Ask again to continue.")

@@ -11,7 +11,7 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, Generic, Protocol
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from .._core.concurrency import Slots, in_thread, jitter, store_slot, with_timeout
 from ..errors import DamagedRecord, StoreRefused, StoreUnavailable
@@ -20,6 +20,8 @@ from .records import LARGE_BYTES, Record, RecordT, StoreCheck
 
 if TYPE_CHECKING:
     from obstore import ObjectMeta
+
+T = TypeVar("T")
 
 logger = logging.getLogger("flyteplugins.hitl")
 
@@ -72,6 +74,20 @@ class SystemClock:
 
     def now(self) -> datetime:
         return datetime.now(timezone.utc)
+
+
+async def retry_if_refused(call: Callable[[], Awaitable[T]]) -> T:
+    """Makes one of many calls that must all succeed.
+
+    The store doesn't retry errors like 403. If one of its servers returns them, a long series would never be complete.
+    """
+    for _ in range(4):
+        try:
+            return await call()
+        except StoreUnavailable as error:
+            if error.retry_for_seconds == math.inf:
+                raise
+    return await call()
 
 
 def new_nonce() -> str:
