@@ -115,6 +115,14 @@ async function isProof(proof, key, challenge) {
   return proof === toHex(new Uint8Array(await crypto.subtle.sign("HMAC", hmac, text.encode(challenge)), 0, 16));
 }
 
+// In WebKit, a reply's `Link` header can ask for another request with the page's address, and so its token, as the
+// referrer. Requests from an empty frame have no such address.
+function emptyFrame() {
+  const frame = document.createElement("iframe");
+  frame.hidden = true;
+  return document.head.appendChild(frame).contentWindow;
+}
+
 // The connection to the app that sent this page. After that app has stopped, another program may listen on the same
 // port, and it must not get the token. So background checks use a key instead, and the page only sends the token after
 // the app has proved that it's still the same. If that fails for an app on this machine, checks stop until the reader
@@ -126,6 +134,7 @@ class Connection extends EventTarget {
     // open until the script restarts never gets a request with the token. Proxies may need their cookies, though.
     this.isDirect = IS_LOCAL && location.port === localPort;
     this.credentials = this.isDirect ? "omit" : "same-origin";
+    this.sender = IS_LOCAL ? emptyFrame() : window;
     this.address = new URL(state, location.href);
     this.proofKey = proofKey;
     this.isLost = false;
@@ -139,9 +148,11 @@ class Connection extends EventTarget {
     let state;
     try {
       const challenge = toHex(crypto.getRandomValues(new Uint8Array(16)));
-      const reply = await fetch(`${this.address}&challenge=${challenge}`, {
+      const reply = await this.sender.fetch(`${this.address}&challenge=${challenge}`, {
         cache: "no-store",
         credentials: this.credentials,
+        referrer: "", // In Firefox, the frame would otherwise send the address of this page.
+        referrerPolicy: "no-referrer",
         signal: AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS),
       });
       state = await reply.json();
