@@ -741,3 +741,19 @@ def test_every_page_of_a_review_is_accessible(app: LocalApp, page: Page) -> None
     for url in (f"{app.link(choices).url}&page=2", app.link(closed).url):
         page.goto(url)
         check_accessible(page)
+
+
+def test_typing_the_next_decision_does_not_undo_the_last_one(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(3), str)
+    app.open(page, request)
+    ready(page)
+    page.locator("#value").fill("A red door")
+    page.keyboard.press("Control+Enter")
+    heading(page, 2, 3)
+    page.keyboard.type("Sunset")
+    expect(page.locator("#value")).to_have_value("Sunset")
+
+    page.keyboard.press("Escape")
+    page.keyboard.type("uj")
+    heading(page, 3, 3)
+    assert app.decisions(request) == {0: "A red door"}

@@ -1,6 +1,8 @@
 // The forms of a review whose decisions have input fields. Each keeps what was typed until that is saved.
 "use strict";
 
+const TEXT_FIELDS = "input:not([type=hidden], [type=checkbox], [type=radio]), textarea, select";
+
 class ReviewForms {
   // `place` contains the form of the current item. At first, that's the form in the page.
   constructor(place, number) {
@@ -50,6 +52,11 @@ class ReviewForms {
     this.place.innerHTML = form;
     this.prepare();
     if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+  }
+
+  // Focuses a field, or else the first one for text.
+  focus(id) {
+    (document.getElementById(id) ?? this.form.querySelector(TEXT_FIELDS))?.focus({ preventScroll: true });
   }
 
   // Shows the item's latest decision in the current form.

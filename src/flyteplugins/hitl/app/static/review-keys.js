@@ -25,6 +25,8 @@ function actionOfKey(review, event, target) {
   const key = event.key.length === 1 ? event.key.toLowerCase() : event.key;
   // Arrow keys switch between radio buttons.
   if (key.startsWith("Arrow") && target.closest("input")) return null;
+  // Someone who starts to type without clicking into the field must not lose their last decision.
+  if (key === "u" && !review.isChoice) return null;
   const choice = choiceOfKey(review, key);
   // A key that is held down must not decide items that nobody has seen.
   return choice && event.repeat ? null : choice || commandOfKey(review, key);

@@ -290,6 +290,8 @@ class Review {
       return undefined;
     }
     const entries = entriesOf(form);
+    const typedIn = document.activeElement.matches(TEXT_FIELDS) ? document.activeElement.id : null;
+    const keepsTyping = typedIn !== null || this.forms.isTyped(number);
     this.noteSave(number);
     this.remember([[number, this.decided.has(number) ? this.forms.saved : null]]);
     this.forms.sent(entries);
@@ -304,7 +306,10 @@ class Review {
       this.undoStack.pop();
       return showProblem(form, this.problem, isIdle);
     }
-    if (isIdle) return this.goOn(number, "Saved. ");
+    if (isIdle) {
+      await this.goOn(number, "Saved. ");
+      return keepsTyping && document.activeElement === document.body ? this.forms.focus(typedIn) : undefined;
+    }
     this.draw();
     return this.queue.isEmpty ? announce(`Item ${number + 1} is saved.`) : undefined;
   }
