@@ -757,3 +757,19 @@ def test_typing_the_next_decision_does_not_undo_the_last_one(app: LocalApp, page
     page.keyboard.type("uj")
     heading(page, 3, 3)
     assert app.decisions(request) == {0: "A red door"}
+
+
+def test_pressing_enter_twice_saves_one_item(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(3), int, initial=[7, 7, 7])
+    app.open(page, request)
+    ready(page)
+    page.clock.set_fixed_time(datetime.now(timezone.utc))
+    page.locator("#value").fill("3")
+    page.keyboard.press("Enter")
+    heading(page, 2, 3)
+    page.keyboard.press("Enter")
+    page.keyboard.type("42")
+    page.keyboard.press("Enter")
+
+    heading(page, 3, 3)
+    assert app.decisions(request) == {0: 3, 1: 42}

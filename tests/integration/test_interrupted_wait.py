@@ -175,7 +175,7 @@ async def test_a_changed_question_replaces_one_that_was_asked_on_the_second_try(
 async def test_a_question_that_was_skipped_does_not_replace_the_next_one(proxy: FaultProxy, tmp_path: Path) -> None:
     with entered(task_context(tmp_path)):
         await interrupt("before storing", proxy)
-        other = await hitl.new_event.aio("approval", hitl.Approval, prompt="Delete?")
+        other = await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?", show=hitl.show.Text("Another."))
 
     with entered(task_context(tmp_path)):
         await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy?")

@@ -392,9 +392,8 @@ def _protect_report(folder: Path) -> bool:
 def _warn_of_shared_folder(folder: Path) -> None:
     if os.path.exists(folder) and _script_attempt.count("shared folder") == 1:
         logger.warning(
-            "Other users may be able to replace Flyte's files in %s, so the report gets no links. They could also "
-            "change a file after you have approved it. Run with `flyte.with_runcontext(raw_data_path=...)` and a "
-            "folder that only you can open.",
+            "Other users may be able to replace Flyte's files in %s, so the report gets no links. Unless the run has "
+            "a private `raw_data_path=`, they could also change a file after you have approved it.",
             folder,
         )
 

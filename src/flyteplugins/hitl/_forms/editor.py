@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
+from enum import Enum
 from functools import cached_property, partial
 from inspect import getattr_static
 from typing import Any, cast
@@ -48,7 +49,7 @@ _JSON_TYPES = (str, int, float, list, dict)
 _SEQUENCES = (list, tuple, deque)
 _SETS = (set, frozenset)
 
-_MAX_MATCHED_DEPTH = 3
+_MAX_MATCHED_DEPTH = 8
 """Deeper lists of plain JSON are merged by position. Matching rows reads all their content again at each level."""
 
 
@@ -259,8 +260,8 @@ class ValueEditor:
         if answer is None and _is_secret(original):  # A validator may have taken the empty field for no secret.
             return original if edits.sent_at(path) == "" else None
         before = original if baseline is UNKNOWN or edits.is_raw else baseline
-        if baseline is not UNKNOWN and isinstance(answer, str) and not isinstance(baseline, str):
-            return answer  # It may look like the date that was there before a person chose another variant.
+        if baseline is not UNKNOWN and isinstance(answer, (str, Enum)) and type(answer) is not type(baseline):
+            return answer  # It may look like the date or choice that was there before a person chose another variant.
         is_untouched = before is answer or self._text(before) == self._text(answer)
         return original if is_untouched and _is_like(original, as_python(answer), edits) else answer
 

@@ -77,7 +77,7 @@ class SystemClock:
 
 
 async def retry_if_refused(call: Callable[[], Awaitable[T]]) -> T:
-    """Makes one of many calls that must all succeed.
+    """Tries a call up to five times if the store refuses it.
 
     The store doesn't retry errors like 403. If one of its servers returns them, a long series would never be complete.
     """

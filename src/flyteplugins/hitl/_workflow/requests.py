@@ -317,9 +317,7 @@ def _next_turn(options: Mapping[str, Any]) -> int:
     """Counts the questions with one name. Call it before any `await`, so that a restart counts in the same order."""
     if options["idempotency_key"] is not None:
         return 1
-    attempt, place = context.current_attempt(), (context.current_origin(None).action, _validate_name(options["name"]))
-    # A question that failed keeps its turn, even if the caller goes on to another one.
-    return attempt.reuse_count(*place, "turn", str(options["prompt"])) or attempt.count(*place)
+    return context.current_attempt().count(context.current_origin(None).action, _validate_name(options["name"]))
 
 
 async def create_event(
@@ -369,13 +367,8 @@ async def create_event(
         place = question.name, key, turn
         return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
 
-    def undo_turn(kind: object, error: BaseException | None, traceback: object) -> None:
-        if key is None and not isinstance(error, InvalidParameter):  # Then the caller would skip the question.
-            attempt.undo_count(turn, origin.action, question.name, "turn", question.prompt)
-
     # If this fails and the caller tries again, it must get the numbers that a restart would use.
     async with runtime.asking(origin, question.name), AsyncExitStack() as on_error:
-        on_error.push(undo_turn)
         endpoint = None
         if items or show is not None or table is not None:
             # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
@@ -388,6 +381,12 @@ async def create_event(
         if key is None:
             occurrence = attempt.count(origin.action, question.name, fingerprint)
             on_error.callback(attempt.undo_count, occurrence, origin.action, question.name, fingerprint)
+            # Only the same question may take the turn of one that failed, because the caller may skip that one.
+            failed = origin.action, question.name, fingerprint, "turn"
+            if (earlier_turn := attempt.reuse_count(*failed)) is not None:
+                attempt.undo_count(turn, origin.action, question.name)
+                turn = earlier_turn
+            on_error.callback(attempt.undo_count, turn, *failed)
         if endpoint is None:
             endpoint = await retry(find_endpoint)
         # A script may run for months and ask with one key after another, so it looks up each of them.

@@ -134,7 +134,7 @@ class ToolCall:
             await self._record_retry()
 
     async def _record_retry(self) -> bool:
-        """Returns whether this attempt is the first to do so."""
+        """Creates the `retried` record. Returns whether this attempt wrote it."""
         record, _ = await self._create(f"{self._numbered_id}/retried", Record(nonce=self._attempt.nonce))
         return record.nonce == self._attempt.nonce
 

@@ -287,7 +287,7 @@ async def review_page(
         decisions = None
         if listed_page is not None:
             decisions = _list_variables(request, rows, review_state.decided, listed_page, can_open=True)
-        entries = None if typed is None or notice else typed.entries  # The form that submits has no decision.
+        entries = None if typed is None or notice else typed.entries  # The Submit form has no decision fields.
         return {
             **_decision_variables(request, shown, number, review_state, entries, errors),
             "review": review,

@@ -47,7 +47,7 @@ ANYONE = "anyone"
 
 
 running_servers: set[object] = set()
-"""A script starts another app whenever its settings change."""
+"""The apps running in this process. A script starts another one whenever its settings change."""
 
 
 def max_connections() -> int:

@@ -56,7 +56,9 @@ class ReviewForms {
 
   // Focuses a field, or else the first one for text.
   focus(id) {
-    (document.getElementById(id) ?? this.form.querySelector(TEXT_FIELDS))?.focus({ preventScroll: true });
+    const field = document.getElementById(id) ?? this.form.querySelector(TEXT_FIELDS);
+    field?.focus({ preventScroll: true });
+    if (field?.matches("input")) field.select(); // As the Tab key does.
   }
 
   // Shows the item's latest decision in the current form.

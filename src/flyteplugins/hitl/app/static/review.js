@@ -327,7 +327,8 @@ class Review {
       if (Date.now() - last.at > DOUBLE_CLICK_MS) last.repeatedAt = Date.now();
       return true;
     }
-    const isLate = number !== last.number && Math.abs(Date.now() - last.repeatedAt) < REPEAT_MS;
+    const isSecondEnter = document.activeElement.matches(TEXT_FIELDS) && Date.now() - last.at < SLOW_DOUBLE_CLICK_MS;
+    const isLate = number !== last.number && (isSecondEnter || Math.abs(Date.now() - last.repeatedAt) < REPEAT_MS);
     if (isLate) showNotice("This is the next item, so your repeated answer was ignored.");
     return isLate;
   }
