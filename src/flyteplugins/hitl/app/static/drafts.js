@@ -70,7 +70,8 @@ class Draft {
     this.notice = document.createElement("p");
     this.notice.className = "notice notice-info";
     this.notice.setAttribute("role", "status");
-    this.notice.append("Your draft was restored. ", makeButton("Discard it", () => this.discard()));
+    const secrets = this.form.querySelector('input[type="password"]') ? "Enter any secrets again. " : "";
+    this.notice.append(`Your draft was restored. ${secrets}`, makeButton("Discard it", () => this.discard()));
     this.form.before(this.notice);
   }
 
