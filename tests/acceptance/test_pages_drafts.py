@@ -88,6 +88,7 @@ def test_drafts_include_rows_but_no_secrets(app: LocalApp, page: Page) -> None:
     restored(page)
     expect(page.get_by_label("Place").nth(1)).to_have_value("York")
     expect(page.get_by_label("Password")).to_have_value("")
+    expect(page.get_by_text("Enter any secrets again.")).to_be_visible()
     assert "York" in kept(page)
     assert "hunter2" not in kept(page)
 
