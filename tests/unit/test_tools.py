@@ -17,6 +17,7 @@ import flyte
 import pytest
 from flyte.ai import agents
 from flyte.io import File
+from flyte.models import TaskContext
 from pydantic import AfterValidator, BaseModel, Field, SecretStr
 
 import flyteplugins.hitl as hitl
@@ -743,3 +744,46 @@ async def test_a_restart_finds_the_results_of_parallel_calls_that_were_canceled_
             await asyncio.gather(pay(5), pay(5), pay(5))
 
     assert paid == [5, 5, 5]
+
+
+def in_trace(context: TaskContext, name: str) -> Any:
+    """Flyte runs each call of a trace as its own action."""
+    return entered(replace(context, action=replace(ACTION, name=name), task_action=ACTION))
+
+
+def test_a_key_applies_across_the_traces_of_a_task(tmp_path: Path) -> None:
+    bank, context = Bank(key=lambda account, **_: account), task_context(tmp_path)
+    with answers({"refund": True}):
+        for name in ("first", "second"):
+            with in_trace(context, name):
+                assert bank.refund("A", 50) == "Refund 1"
+
+
+def test_a_restart_finds_the_result_of_a_retry_in_another_trace(tmp_path: Path) -> None:
+    bank = Bank(when=failing_rule([ConnectionError()], needs_person=False))
+    with answers({"refund": False}):
+        for context in (task_context(tmp_path), task_context(tmp_path)):
+            for name in ("first", "second"):
+                with in_trace(context, name), suppress(ConnectionError):
+                    bank.refund("A", 50)
+    assert bank.paid == [50]
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("is_finished", [False, True])
+async def test_a_tool_that_timed_out_while_it_ran_needs_a_person(is_finished: bool, attempt: Attempt) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False)
+    async def pay(amount: int) -> str:
+        paid.append(amount)
+        if paying.cancel() and not is_finished:
+            await asyncio.sleep(60)
+        return "paid"
+
+    with answers({"pay": False}), attempt():
+        paying = asyncio.create_task(pay(5))
+        await asyncio.wait([paying])
+
+        assert "may have run already" in await pay(5)
+    assert paid == [5]

@@ -638,7 +638,8 @@ def _wrap_tool(tool: Tool, run: Callable[..., Any], task_context: contextvars.Co
             )
         call = ToolCall(tool, args, kwargs)
         approved = _block_on(call.start)
-        return call.result if approved is None else _block_on(call.finish, run(*approved.args, **approved.kwargs))
+        with call.running():
+            return call.result if approved is None else _block_on(call.finish, run(*approved.args, **approved.kwargs))
 
     @functools.wraps(tool.function)
     async def awaited(*args: Any, **kwargs: Any) -> Any:
@@ -649,6 +650,9 @@ def _wrap_tool(tool: Tool, run: Callable[..., Any], task_context: contextvars.Co
             return await found.copy().run(asyncio.create_task, awaited(*args, **kwargs))
         call = ToolCall(tool, args, kwargs)
         approved = await call.start()
-        return call.result if approved is None else await call.finish(await run(*approved.args, **approved.kwargs))
+        if approved is None:
+            return call.result
+        with call.running():
+            return await call.finish(await run(*approved.args, **approved.kwargs))
 
     return awaited if inspect.iscoroutinefunction(tool.function) else blocking

@@ -66,14 +66,14 @@ class Attempt:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
-        retried_calls: The hash and number of each tool call that left its number to a retry.
+        unfinished_calls: The number and origin of each tool call that waits for a retry, by hash.
         nonce: Identifies the records that this attempt wrote.
     """
 
     earlier: RequestHistory = field(default_factory=RequestHistory)
     sections: dict[str, str] = field(default_factory=dict)
     uncertain_calls: set[str] = field(default_factory=set)
-    retried_calls: set[tuple[str, int]] = field(default_factory=set)
+    unfinished_calls: dict[str, list[tuple[int, Origin]]] = field(default_factory=dict)
     nonce: str = field(default_factory=new_nonce)
     is_report_outdated: bool = False
     is_saving_report: bool = False
@@ -173,7 +173,8 @@ def context_of_only_task() -> contextvars.Context | None:
 def _running_tasks() -> list[tuple[CoroutineType[Any, Any, Any], dict[str, Any]]]:
     """Flyte has no list of running tasks, but it calls each from a coroutine. Returns these with their variables."""
     code = AsyncFunctionTaskTemplate.execute.__code__
-    calls = [each for each in gc.get_objects() if type(each) is CoroutineType and each.cr_code is code]
+    # Not `gc.get_objects()`: holding another thread's unfinished tuple would make that thread fail (bpo-15108).
+    calls = [each for each in gc.get_referrers(code) if type(each) is CoroutineType and each.cr_code is code]
     return [(each, frame.f_locals) for each in calls if (frame := each.cr_frame) is not None]
 
 
@@ -214,6 +215,12 @@ def current_origin(idempotency_key: str | None) -> Origin:
         run=action.run_name or action.name,
         action=action.name,
     )
+
+
+def without_trace(origin: Origin) -> Origin:
+    """The origin of the running task itself. Flyte runs each call of a trace as a separate action."""
+    task = flyte.ctx().task_action if is_in_task() else None
+    return origin if task is None else origin.model_copy(update={"action": task.name})
 
 
 def task_name() -> str:

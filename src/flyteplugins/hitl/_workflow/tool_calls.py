@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import bisect
 import contextlib
 import hashlib
 import inspect
 import itertools
 import json
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -83,7 +84,11 @@ class ToolCall:
         context.warn_if_task_is_lost(tool.name)
         self._content = self._digest(self._proposed)
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
-        self._number = self._attempt.count(self._origin.action, self._content)
+        try:
+            self._place, self._is_retry = self._attempt.unfinished_calls.get(self._content, []).pop(), True
+        except IndexError:
+            self._place, self._is_retry = (self._attempt.count(self._origin.action, self._content), self._origin), False
+        self._origin = self._place[1]  # The retry of a traced tool is another action.
 
     async def start(self) -> inspect.BoundArguments | None:
         """Returns the arguments to run the tool with, or `None` if it must not run."""
@@ -100,7 +105,7 @@ class ToolCall:
         was_retried = False  # In an earlier attempt.
         try:
             self._links = await self._retry(self._runtime.service.links)
-            if (self._content, self._number) in self._attempt.retried_calls:
+            if self._is_retry:
                 was_retried = not await self._record_retry()
             else:
                 was_retried = await self._read(f"{self._numbered_id}/retried", Record) is not None
@@ -124,11 +129,13 @@ class ToolCall:
             self._proposed[name] = await in_daemon_thread(self._parameters.coerce, name, value)
         self._bound.arguments.update(self._proposed)
         key = await self._apply(self._tool.key) if self._tool.key else None
-        self._id = self._numbered_id if key is None else self._id_of(key)
+        if key is not None:
+            self._origin = context.without_trace(self._origin)
+        self._id = self._numbered_id if key is None else self._links.call_id(self._digest(self._origin, key))
 
     async def _leave_number(self, error: BaseException) -> None:
-        self._attempt.retried_calls.add((self._content, self._number))
-        self._attempt.undo_count(self._number, self._origin.action, self._content)
+        unfinished = self._attempt.unfinished_calls.setdefault(self._content, [])
+        bisect.insort(unfinished, self._place, key=lambda place: -place[0])  # The lowest number goes first.
         # After a cancellation or a store error, there is no time to write this, so the retry does it.
         if isinstance(error, Exception) and not isinstance(error, StoreError):
             await self._record_retry()
@@ -140,13 +147,20 @@ class ToolCall:
 
     @property
     def _numbered_id(self) -> str:
-        return self._id_of((self._content, self._number))
-
-    def _id_of(self, identity: object) -> str:
-        return self._links.call_id(self._digest(self._origin, identity))
+        number, origin = self._place
+        return self._links.call_id(self._digest(origin, (self._content, number)))
 
     async def _has(self, name: str) -> bool:
         return await self._read(f"{self._id}/{name}", Record) is not None
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        """Wraps the tool and `finish`. If the caller times out in there, its retry needs a person."""
+        try:
+            yield
+        except (asyncio.CancelledError, KeyboardInterrupt):
+            self._attempt.uncertain_calls.add(self._content)
+            raise
 
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
@@ -160,9 +174,6 @@ class ToolCall:
             try:
                 await self._create(f"{self._id}/result", CallResult(nonce=new_nonce(), result=sealed, finished_at=now))
                 return result
-            except asyncio.CancelledError:
-                self._attempt.uncertain_calls.add(self._content)  # The caller timed out, and may try again.
-                raise
             except StoreError as error:
                 problem = str(error)  # If this raised, the model would think that the tool didn't run.
         logger.warning("Could not record the result of “%s”. A restart will ask again. %s", self._tool.name, problem)
