@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import io
 import json
 import os
@@ -170,6 +171,43 @@ async def test_a_changed_question_replaces_one_that_was_asked_on_the_second_try(
         await hitl.new_event.aio("approval", hitl.Approval, prompt="Deploy version 2?")
 
     assert await old.status.aio() == "replaced"
+
+
+async def test_a_changed_question_replaces_one_whose_attachment_was_stored_on_the_second_try(
+    proxy: FaultProxy, tmp_path: Path
+) -> None:
+    ask = partial(hitl.new_event.aio, "deploy", bool, show=hitl.show.Text("The changes."))
+    proxy.fail(matching("PUT", "/attachments/"), Fault.hang(60))
+    with entered(task_context(tmp_path)):
+        asking = asyncio.create_task(ask())
+        await until_written(proxy, "/attachments/")
+        asking.cancel()
+        await asyncio.wait([asking])
+        old = await ask()
+
+    with entered(task_context(tmp_path)):
+        await ask(prompt="Deploy version 2?")
+
+    assert await old.status.aio() == "replaced"
+
+
+async def test_an_event_with_a_key_stays_open_between_short_waits(
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, abandoned_question=0.01)
+
+    async def look() -> str:
+        event = await hitl.new_event.aio("stop", bool, idempotency_key="stop")
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(event.wait.aio(), 0.2)
+        return event.request_id
+
+    with entered(task_context(tmp_path)):
+        first = await look()
+        gc.collect()
+        await asyncio.sleep(1)
+
+        assert await look() == first
 
 
 async def test_a_question_that_was_skipped_does_not_replace_the_next_one(proxy: FaultProxy, tmp_path: Path) -> None:

@@ -362,31 +362,37 @@ async def create_event(
     runtime, origin = current_runtime(), origin or context.current_origin(key)
     attempt = context.current_attempt()
     retry = partial(runtime.retries.call, goal=f"ask “{clean_line(question.name)}”")
+    known_as: tuple[str, ...] = ()
 
     async def find_endpoint() -> str:
         place = question.name, key, turn
         return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
 
+    def reuse_turn(*identity: str) -> None:
+        """Takes the turn of the same question if asking it failed. Any other keeps its turn, as it may be skipped."""
+        nonlocal turn, known_as
+        known_as = origin.action, question.name, *identity
+        if key is None and (earlier_turn := attempt.reuse_count(*known_as)):
+            attempt.undo_count(turn, origin.action, question.name)
+            turn = earlier_turn
+
     # If this fails and the caller tries again, it must get the numbers that a restart would use.
     async with runtime.asking(origin, question.name), AsyncExitStack() as on_error:
+        on_error.callback(lambda: attempt.undo_count(turn, *known_as))
         endpoint = None
         if items or show is not None or table is not None:
+            reuse_turn(question.fingerprint(), "without content")
             # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
             endpoint = await retry(find_endpoint)
             question = await runtime.retries.loop.run(
                 partial(_with_content, runtime.service, retry, question, items, show, table)
             )
         fingerprint = question.fingerprint()
+        reuse_turn(fingerprint, "complete")
         occurrence = 1
         if key is None:
             occurrence = attempt.count(origin.action, question.name, fingerprint)
             on_error.callback(attempt.undo_count, occurrence, origin.action, question.name, fingerprint)
-            # Only the same question may take the turn of one that failed, because the caller may skip that one.
-            failed = origin.action, question.name, fingerprint, "turn"
-            if (earlier_turn := attempt.reuse_count(*failed)) is not None:
-                attempt.undo_count(turn, origin.action, question.name)
-                turn = earlier_turn
-            on_error.callback(attempt.undo_count, turn, *failed)
         if endpoint is None:
             endpoint = await retry(find_endpoint)
         # A script may run for months and ask with one key after another, so it looks up each of them.

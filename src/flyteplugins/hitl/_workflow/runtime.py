@@ -69,7 +69,7 @@ _EXIT_THREAD = "flyteplugins-hitl-exit"
 class RequestTracker:
     """Keeps track of this process's open requests, and closes those that nothing can wait for anymore.
 
-    In a pod, it only closes a request while its task is running. After that, the next attempt may need it.
+    In a task's pod, it only closes a request while its task is running. After that, the next attempt may need it.
 
     Args:
         is_busy: Whether the workflow is waiting for the store right now.
@@ -117,13 +117,14 @@ class RequestTracker:
 
     def _add(self, request: Request) -> None:
         self._open[request.request_id] = request
-        if context.is_in_pod():
+        if context.is_in_pod() and context.is_in_task():
             self._attempts_in_pod[request.request_id] = context.current_attempt()
 
     def wait_cancelled(self, request: Request) -> None:
-        """Records that a wait was canceled. The request is closed once its event is gone too."""
-        with self._lock:
-            self._cancelled.add(request.request_id)
+        """Records that a wait was canceled. The request is closed once its event is gone, unless a key can find it."""
+        if request.idempotency_key is None:
+            with self._lock:
+                self._cancelled.add(request.request_id)
 
     def abandon(self, request: Request, holder: object) -> None:
         """Acts as if a wait was canceled and its holder was gone. The error's traceback may keep it in memory."""
@@ -186,8 +187,6 @@ class RequestTracker:
                 left -= step
         request_id, asked = request.request_id, (request.origin, request.question.name)
         async with self._slots.acquire():
-            if (attempt := self._attempts_in_pod.get(request_id)) and not await in_thread(attempt.is_running):
-                return
             # An outage also holds up the retry's own reads and writes, so the wait starts over.
             is_down = self._is_abandoned(request_id) and not await self._is_store_up()
             with self._lock:
@@ -217,6 +216,8 @@ class RequestTracker:
         return True
 
     async def _close(self, request: Request) -> None:
+        if (attempt := self._attempts_in_pod.get(request.request_id)) and not await in_thread(attempt.is_running):
+            return
         if leave_request(request.request_id):
             return  # Another run with the same name is waiting for it.
         if request.request_id in self._cancelled:
