@@ -356,6 +356,18 @@ function ignoreDoubleClicks() {
   }, true);
 }
 
+// After the Back button, WebKit resets forms that have `autocomplete="off"`, but not their hidden fields.
+function keepFormsForBack() {
+  const typedIn = new Set(); // A review also keeps forms that aren't in the page.
+  document.addEventListener("input", ({ target }) => { if (target.form) typedIn.add(target.form); }, true);
+  addEventListener("pagehide", (event) => {
+    if (!event.persisted) return;
+    const forms = [...typedIn, ...document.forms].filter((each) => each.autocomplete === "off");
+    for (const each of forms) each.autocomplete = "on";
+    addEventListener("pageshow", () => { for (const each of forms) each.autocomplete = "off"; }, { once: true });
+  });
+}
+
 // Deletes this tab's drafts once the app has the answer.
 function forgetDrafts(question) {
   try {
@@ -371,6 +383,7 @@ const clockDifference = live ? Date.parse(live.dataset.now) - Date.now() : 0;
 countDown();
 ignoreLeftoverInput();
 ignoreDoubleClicks();
+keepFormsForBack();
 const sent = document.querySelector("[data-sent]");
 if (sent) forgetDrafts(sent.dataset.sent);
 const connection = live && new Connection(live.dataset);
