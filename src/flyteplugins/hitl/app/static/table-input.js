@@ -20,12 +20,13 @@ export class GridInput {
     this.grid.element.addEventListener("click", (event) => this.onClick(event));
     this.grid.element.addEventListener("dblclick", (event) => event.target.closest(".table-cell") && this.grid.edit());
     for (const kind of ["copy", "cut", "paste"]) {
-      this.grid.element.addEventListener(kind, (event) => this.onClipboard(event, kind));
+      // Firefox sends these to the last selected text, not to the focused cell.
+      document.addEventListener(kind, (event) => this.onClipboard(event, kind));
     }
   }
 
   onClipboard(event, kind) {
-    if (this.grid.editor || !this.grid.count) return;
+    if (!this.grid.element.contains(document.activeElement) || this.grid.editor || !this.grid.count) return;
     event.preventDefault();
     if (kind === "paste") return void this.paste(event.clipboardData.getData("text/plain"));
     event.clipboardData.setData("text/plain", this.copied());
