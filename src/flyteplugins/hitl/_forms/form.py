@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from bisect import bisect_left
 from collections import Counter, defaultdict, deque
@@ -47,7 +48,6 @@ from .validation import (
     format_path,
     is_same,
     long_path_bytes,
-    sorted_json,
     subschemas,
     validation_budget,
 )
@@ -131,11 +131,27 @@ def _row_names(count: int, rows: Sequence[int | None] | None) -> dict[str, str]:
     return {str(number): f"n{number}" if row is None else str(row) for number, row in enumerate(rows)}
 
 
-def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change]:
+def _digest(value: JsonValue, known: dict[int, str]) -> str:
+    """Returns a short text that is equal for equal JSON. `known` keeps long parts from being read at each level."""
+    if id(value) in known:
+        return known[id(value)]
+    if isinstance(value, dict):
+        text = "{" + ",".join(f"{name!r}:{_digest(value[name], known)}" for name in sorted(value)) + "}"
+    elif isinstance(value, list):
+        text = "[" + ",".join(_digest(each, known) for each in value) + "]"
+    else:
+        text = hex(value) if type(value) is int else repr(value)  # Converting huge numbers to decimal is slow.
+    if len(text) > _DIGEST_BYTES:
+        text = known[id(value)] = "#" + hashlib.blake2b(text.encode(), digest_size=_DIGEST_BYTES).hexdigest()
+    return text
+
+
+def _changes(before: Any, after: Any, path: Path, rows: Rows, known: dict[int, str]) -> Iterator[Change]:
     if isinstance(before, dict) and isinstance(after, dict):
         pairs = _pair_keys(before, after, rows.get(format_path((ROOT, *path))))
     elif isinstance(before, list) and isinstance(after, list):
-        pairs = _pair_rows(before, after, rows.get(format_path((ROOT, *path))))
+        old_rows, new_rows = ([_digest(row, known) for row in each] for each in (before, after))
+        pairs = _pair_rows(old_rows, new_rows, rows.get(format_path((ROOT, *path))))
     else:
         if not is_same(before, after):
             yield Change(path=format_path(path), kind="edited", before=before, after=after)
@@ -146,7 +162,7 @@ def _changes(before: Any, after: Any, path: Path, rows: Rows) -> Iterator[Change
         elif old is None:
             yield Change(path=format_path((*path, new)), kind="added", before=None, after=after[new])
         else:
-            yield from _changes(before[old], after[new], (*path, new), rows)
+            yield from _changes(before[old], after[new], (*path, new), rows, known)
 
 
 def _pair_keys(
@@ -165,10 +181,10 @@ def _pair_keys(
 
 
 def _pair_rows(
-    before: Sequence[Any], after: Sequence[Any], rows: Sequence[int | None] | None
+    before: Sequence[str], after: Sequence[str], rows: Sequence[int | None] | None
 ) -> Iterator[tuple[Any, Any]]:
     """Yields the index of each row before and after; `None` if it was added or removed."""
-    matching = matching_rows([*map(sorted_json, before)], [*map(sorted_json, after)], rows)
+    matching = matching_rows(before, after, rows)
     same = sorted((old, new) for new, old in enumerate(matching) if old is not None)
     old_start = new_start = 0
     for old, new in (*_longest_in_order(same), (len(before), len(after))):
@@ -215,6 +231,7 @@ _SEVERAL_FIELDS = (
     "/submit/json."
 )
 _MAX_FIELD_ERRORS = 10
+_DIGEST_BYTES = 20
 _SUMMARY_VALUES = 500
 
 
@@ -421,7 +438,7 @@ class Form:
         Args:
             rows: Which initial row each row of a list is, if the form knows.
         """
-        changes = _changes(self.mask_secrets(before), self.mask_secrets(after), (), rows or {})
+        changes = _changes(self.mask_secrets(before), self.mask_secrets(after), (), rows or {}, {})
         return tuple(each for each in changes if self.kind != "tool_call" or each.path.startswith("arguments."))
 
     def mask_secrets(self, value: JsonValue) -> JsonValue:
