@@ -773,3 +773,20 @@ def test_pressing_enter_twice_saves_one_item(app: LocalApp, page: Page) -> None:
 
     heading(page, 3, 3)
     assert app.decisions(request) == {0: 3, 1: 42}
+
+
+@pytest.mark.parametrize(
+    ("data_type", "labels", "keys", "decision"),
+    [(Literal[0, 1], None, "1", 1), (bool, ("No problem", "Yes, flag it"), "y2", False)],
+)
+def test_a_key_never_means_another_choice(
+    data_type: Any, labels: Any, keys: str, decision: object, app: LocalApp, page: Page
+) -> None:
+    request = app.review(texts(2), data_type, labels=labels)
+    app.open(page, request)
+    ready(page)
+    page.keyboard.type(keys)
+    heading(page, 2, 2)
+    all_kept(page)
+
+    assert app.decisions(request) == {0: decision}

@@ -34,8 +34,10 @@ function actionOfKey(review, event, target) {
 
 function choiceOfKey(review, key) {
   const choices = review.isChoice ? Array.from(review.place.querySelectorAll(".review-choices button")) : [];
-  const yesOrNo = { y: "true", n: "false" }[key];
-  const chosen = choices.find((each) => each.value === yesOrNo) || choices[/^[1-9]$/.test(key) ? Number(key) - 1 : -1];
+  // Y and N would be ambiguous with labels such as “No problem” for yes.
+  const isReversed = choices.some((each) => ({ true: /^no\b/i, false: /^yes\b/i })[each.value]?.test?.(review.labelOf(each.value)));
+  const yesOrNo = isReversed ? null : { y: "true", n: "false" }[key];
+  const chosen = choices.find((each) => each.value === yesOrNo || each.querySelector(".review-key")?.textContent === key);
   return chosen ? () => review.choose(chosen.value) : null;
 }
 

@@ -31,7 +31,7 @@ class Review {
     this.undoStack = [];
     this.isUndoing = false;
     this.isSubmitting = false;
-    this.lastSave = { number: null, at: 0, repeatedAt: 0 };
+    this.lastSave = { number: null, at: 0, shownAt: 0, repeatedAt: 0 };
     this.actions = 0; // Counts what the reviewer does. See `isIdleDuring`.
     this.body = document.getElementById("review-body");
     this.place = document.getElementById("review-form");
@@ -291,7 +291,6 @@ class Review {
     }
     const entries = entriesOf(form);
     const typedIn = document.activeElement.matches(TEXT_FIELDS) ? document.activeElement.id : null;
-    const keepsTyping = typedIn !== null || this.forms.isTyped(number);
     this.noteSave(number);
     this.remember([[number, this.decided.has(number) ? this.forms.saved : null]]);
     this.forms.sent(entries);
@@ -308,7 +307,8 @@ class Review {
     }
     if (isIdle) {
       await this.goOn(number, "Saved. ");
-      return keepsTyping && document.activeElement === document.body ? this.forms.focus(typedIn) : undefined;
+      this.lastSave.shownAt = Date.now();
+      return typedIn && document.activeElement === document.body ? this.forms.focus(typedIn) : undefined;
     }
     this.draw();
     return this.queue.isEmpty ? announce(`Item ${number + 1} is saved.`) : undefined;
@@ -316,7 +316,7 @@ class Review {
 
   noteSave(number) {
     if (this.lastSave.repeatedAt && !this.rejected.size) showStatus(null);
-    this.lastSave = { number, at: Date.now(), repeatedAt: 0 };
+    this.lastSave = { number, at: Date.now(), shownAt: 0, repeatedAt: 0 };
   }
 
   // People repeat a click or a key while the app is slow. That must not decide the next item.
@@ -327,7 +327,7 @@ class Review {
       if (Date.now() - last.at > DOUBLE_CLICK_MS) last.repeatedAt = Date.now();
       return true;
     }
-    const isSecondEnter = document.activeElement.matches(TEXT_FIELDS) && Date.now() - last.at < SLOW_DOUBLE_CLICK_MS;
+    const isSecondEnter = document.activeElement.matches(TEXT_FIELDS) && Math.abs(Date.now() - last.shownAt) < SLOW_DOUBLE_CLICK_MS;
     const isLate = number !== last.number && (isSecondEnter || Math.abs(Date.now() - last.repeatedAt) < REPEAT_MS);
     if (isLate) showNotice("This is the next item, so your repeated answer was ignored.");
     return isLate;
