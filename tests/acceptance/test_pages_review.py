@@ -777,7 +777,11 @@ def test_pressing_enter_twice_saves_one_item(app: LocalApp, page: Page) -> None:
 
 @pytest.mark.parametrize(
     ("data_type", "labels", "keys", "decision"),
-    [(Literal[0, 1], None, "1", 1), (bool, ("No problem", "Yes, flag it"), "y2", False)],
+    [
+        (Literal[0, 1], None, "1", 1),
+        (Literal["Approve", "Reject", "2 reviewers"], None, "2", "Reject"),
+        (bool, ("No problem", "Yes, flag it"), "yn2", False),
+    ],
 )
 def test_a_key_never_means_another_choice(
     data_type: Any, labels: Any, keys: str, decision: object, app: LocalApp, page: Page

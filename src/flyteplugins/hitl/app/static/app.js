@@ -349,7 +349,7 @@ function ignoreDoubleClicks() {
   let clickedAt = -Infinity;
   document.addEventListener("click", (event) => {
     if (!event.target.closest('.review-decision button:not([name="action"]), button[value^="remove:"], .table-remove')) return;
-    if (event.detail === 2 && event.timeStamp - clickedAt < SLOW_DOUBLE_CLICK_MS) {
+    if (event.detail > 1 && event.timeStamp - clickedAt < SLOW_DOUBLE_CLICK_MS) {
       event.preventDefault();
       event.stopPropagation();
     } else clickedAt = event.timeStamp;

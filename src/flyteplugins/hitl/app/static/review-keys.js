@@ -34,9 +34,10 @@ function actionOfKey(review, event, target) {
 
 function choiceOfKey(review, key) {
   const choices = review.isChoice ? Array.from(review.place.querySelectorAll(".review-choices button")) : [];
+  const yesOrNo = { y: "true", n: "false" }[key];
   // Y and N would be ambiguous with labels such as “No problem” for yes.
-  const isReversed = choices.some((each) => ({ true: /^no\b/i, false: /^yes\b/i })[each.value]?.test?.(review.labelOf(each.value)));
-  const yesOrNo = isReversed ? null : { y: "true", n: "false" }[key];
+  const says = (value, word) => choices.some((each) => each.value === value) && word.test(review.labelOf(value));
+  if (yesOrNo && (says("true", /^no\b/i) || says("false", /^yes\b/i))) return () => showNotice("Press the number on the button.");
   const chosen = choices.find((each) => each.value === yesOrNo || each.querySelector(".review-key")?.textContent === key);
   return chosen ? () => review.choose(chosen.value) : null;
 }
