@@ -759,11 +759,12 @@ def test_a_key_applies_across_the_traces_of_a_task(tmp_path: Path) -> None:
                 assert bank.refund("A", 50) == "Refund 1"
 
 
-def test_a_restart_finds_the_result_of_a_retry_in_another_trace(tmp_path: Path) -> None:
+@pytest.mark.parametrize("replayed", [["first", "second"], ["second"]])
+def test_a_restart_does_not_repeat_a_retry_in_another_trace(replayed: list[str], tmp_path: Path) -> None:
     bank = Bank(when=failing_rule([ConnectionError()], needs_person=False))
     with answers({"refund": False}):
-        for context in (task_context(tmp_path), task_context(tmp_path)):
-            for name in ("first", "second"):
+        for context, names in [(task_context(tmp_path), ["first", "second"]), (task_context(tmp_path), replayed)]:
+            for name in names:
                 with in_trace(context, name), suppress(ConnectionError):
                     bank.refund("A", 50)
     assert bank.paid == [50]

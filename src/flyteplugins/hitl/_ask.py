@@ -638,8 +638,10 @@ def _wrap_tool(tool: Tool, run: Callable[..., Any], task_context: contextvars.Co
             )
         call = ToolCall(tool, args, kwargs)
         approved = _block_on(call.start)
+        if approved is None:
+            return call.result
         with call.running():
-            return call.result if approved is None else _block_on(call.finish, run(*approved.args, **approved.kwargs))
+            return _block_on(call.finish, run(*approved.args, **approved.kwargs))
 
     @functools.wraps(tool.function)
     async def awaited(*args: Any, **kwargs: Any) -> Any:

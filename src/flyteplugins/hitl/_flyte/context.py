@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
 from pathlib import Path
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 
 import flyte
@@ -58,6 +58,13 @@ SCRIPT = "script"
 _SCRIPT_ORIGIN = Origin(run=f"{SCRIPT}-{secrets.token_hex(4)}", action=SCRIPT)
 
 
+class CallPlace(NamedTuple):
+    """The number of a tool call among the identical calls of its origin."""
+
+    number: int
+    origin: Origin
+
+
 @dataclass
 class Attempt:
     """What one attempt of a task has asked so far. The counts tell similar requests apart.
@@ -66,14 +73,14 @@ class Attempt:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
-        unfinished_calls: The number and origin of each tool call that waits for a retry, by hash.
+        unfinished_calls: The tool calls that a retry can take over, by hash.
         nonce: Identifies the records that this attempt wrote.
     """
 
     earlier: RequestHistory = field(default_factory=RequestHistory)
     sections: dict[str, str] = field(default_factory=dict)
     uncertain_calls: set[str] = field(default_factory=set)
-    unfinished_calls: dict[str, list[tuple[int, Origin]]] = field(default_factory=dict)
+    unfinished_calls: dict[str, list[CallPlace]] = field(default_factory=dict)
     nonce: str = field(default_factory=new_nonce)
     is_report_outdated: bool = False
     is_saving_report: bool = False

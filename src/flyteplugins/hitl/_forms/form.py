@@ -132,7 +132,7 @@ def _row_names(count: int, rows: Sequence[int | None] | None) -> dict[str, str]:
 
 
 def _digest(value: JsonValue, known: dict[int, str]) -> str:
-    """Returns a short text that is equal for equal JSON. `known` keeps long parts from being read at each level."""
+    """Returns the same short string for equal JSON. `known` keeps long parts from being read at each level."""
     if id(value) in known:
         return known[id(value)]
     if isinstance(value, dict):

@@ -369,7 +369,7 @@ async def create_event(
         return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
 
     def reuse_turn(*identity: str) -> None:
-        """Takes the turn of the same question if asking it failed. Any other keeps its turn, as it may be skipped."""
+        """Takes over the turn of a failed question with this identity. The caller may have skipped other ones."""
         nonlocal turn, known_as
         known_as = origin.action, question.name, *identity
         if key is None and (earlier_turn := attempt.reuse_count(*known_as)):

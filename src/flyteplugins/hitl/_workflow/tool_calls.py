@@ -84,11 +84,18 @@ class ToolCall:
         context.warn_if_task_is_lost(tool.name)
         self._content = self._digest(self._proposed)
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
-        try:
-            self._place, self._is_retry = self._attempt.unfinished_calls.get(self._content, []).pop(), True
+        try:  # Another thread could take the last one after a check.
+            retried = self._attempt.unfinished_calls.get(self._content, []).pop()
         except IndexError:
-            self._place, self._is_retry = (self._attempt.count(self._origin.action, self._content), self._origin), False
-        self._origin = self._place[1]  # The retry of a traced tool is another action.
+            retried = None
+        self._is_retry = retried is not None
+        # The retry of a traced tool is another action, so it also has a number of its own.
+        if retried is None or retried.origin != self._origin:
+            self._own_place = context.CallPlace(self._attempt.count(self._origin.action, self._content), self._origin)
+        else:
+            self._own_place = retried
+        self._place = retried or self._own_place
+        self._origin = self._place.origin
 
     async def start(self) -> inspect.BoundArguments | None:
         """Returns the arguments to run the tool with, or `None` if it must not run."""
@@ -107,10 +114,12 @@ class ToolCall:
             self._links = await self._retry(self._runtime.service.links)
             if self._is_retry:
                 was_retried = not await self._record_retry()
+                if self._own_place != self._place:  # If Flyte skips the first trace after a restart, it starts here.
+                    await self._create(f"{self._id_at(self._own_place)}/warned", Record(nonce=new_nonce()))
             else:
-                was_retried = await self._read(f"{self._numbered_id}/retried", Record) is not None
+                was_retried = await self._read(f"{self._id_at(self._place)}/retried", Record) is not None
             await self._prepare()
-            was_retried &= self._id == self._numbered_id  # With a key, the number doesn't matter.
+            was_retried &= self._id == self._id_at(self._place)  # With a key, the number doesn't matter.
             may_run = await self._claim()
         except BaseException as error:
             is_answer = isinstance(error, Declined) and self._was_asked
@@ -131,24 +140,22 @@ class ToolCall:
         key = await self._apply(self._tool.key) if self._tool.key else None
         if key is not None:
             self._origin = context.without_trace(self._origin)
-        self._id = self._numbered_id if key is None else self._links.call_id(self._digest(self._origin, key))
+        self._id = self._id_at(self._place) if key is None else self._links.call_id(self._digest(self._origin, key))
 
     async def _leave_number(self, error: BaseException) -> None:
         unfinished = self._attempt.unfinished_calls.setdefault(self._content, [])
-        bisect.insort(unfinished, self._place, key=lambda place: -place[0])  # The lowest number goes first.
+        bisect.insort(unfinished, self._place, key=lambda place: -place.number)  # The lowest number goes first.
         # After a cancellation or a store error, there is no time to write this, so the retry does it.
         if isinstance(error, Exception) and not isinstance(error, StoreError):
             await self._record_retry()
 
     async def _record_retry(self) -> bool:
         """Creates the `retried` record. Returns whether this attempt wrote it."""
-        record, _ = await self._create(f"{self._numbered_id}/retried", Record(nonce=self._attempt.nonce))
+        record, _ = await self._create(f"{self._id_at(self._place)}/retried", Record(nonce=self._attempt.nonce))
         return record.nonce == self._attempt.nonce
 
-    @property
-    def _numbered_id(self) -> str:
-        number, origin = self._place
-        return self._links.call_id(self._digest(origin, (self._content, number)))
+    def _id_at(self, place: context.CallPlace) -> str:
+        return self._links.call_id(self._digest(place.origin, (self._content, place.number)))
 
     async def _has(self, name: str) -> bool:
         return await self._read(f"{self._id}/{name}", Record) is not None
