@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Annotated, Any
 from urllib.parse import urljoin
 
@@ -189,3 +191,18 @@ def test_outage_during_an_upload_only_loses_that_file(broken: FaultySite) -> Non
     value = link.wait()
     assert (value.scan.name, value.notes.name) == ("scan.pdf", "notes.txt")
     assert [photo.name for photo in value.photos] == ["one.png"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="lists the files of another process")
+def test_incomplete_forms_leave_no_temporary_files(site: Site) -> None:
+    link = site.ask(File)
+    body = b'--b\r\nContent-Disposition: form-data; name="value"; filename="a"\r\n\r\n' + bytes(100_000)
+    query = {"request_id": link.request_id, "token": link.token}
+    headers = {"Content-Type": "multipart/form-data; boundary=b"}
+    files = Path(f"/proc/{site.pid}/fd")
+    before = len([*files.iterdir()])
+
+    for _ in range(30):
+        assert site.client.post("/submit", params=query, content=body, headers=headers).status_code == 400
+
+    assert len([*files.iterdir()]) < before + 5

@@ -245,10 +245,9 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 
     async def parsed(content: IO[bytes]) -> FormT:
         if media_type == "multipart/form-data":
-            pairs, _ = await _parse_multipart(http_request, content, max_files=0)
-        else:
-            pairs = await in_thread(_parse_urlencoded, content)
-        return await in_thread(_form_body, kind, pairs)
+            async with _parse_multipart(http_request, content, max_files=0) as (pairs, _):
+                return await in_thread(_form_body, kind, pairs)
+        return await in_thread(_form_body, kind, await in_thread(_parse_urlencoded, content))
 
     return await _read(http_request, parsed)
 
@@ -476,14 +475,20 @@ class _Parser(MultiPartParser):
     async def parse(self) -> FormData:
         form = await super().parse()
         if not self._has_ended:
-            await form.close()
             raise MultiPartException("It is incomplete")
         return form
 
+    def close_files(self) -> None:
+        """Also closes unfinished parts. An error's traceback would keep them on disk until a garbage collection."""
+        for file in self._files_to_close_on_error:
+            with contextlib.suppress(OSError):  # On a full disk, closing fails to write the rest.
+                file.close()
 
+
+@contextlib.asynccontextmanager
 async def _parse_multipart(
     http_request: HttpRequest, content: IO[bytes], max_files: int
-) -> tuple[list[Pair], list[FilePart]]:
+) -> AsyncIterator[tuple[list[Pair], list[FilePart]]]:
     async def chunks() -> AsyncGenerator[bytes, None]:
         size = content.seek(0, os.SEEK_END)
         content.seek(0)
@@ -496,14 +501,15 @@ async def _parse_multipart(
     parser = _Parser(
         http_request.headers, chunks(), max_files=max_files, max_fields=_MAX_FIELDS, max_part_size=max_body_bytes
     )
-    try:
-        items = (await parser.parse()).multi_items()
-    except (MultiPartException, ValueError, KeyError) as error:
-        raise _unreadable(error) from None
-    texts = [(name, text) for name, text in items if isinstance(text, str)]
-    # Browsers send a file without a name for a field in which no file was chosen.
-    files = [(name, file) for name, file in items if isinstance(file, UploadFile) and file.filename]
-    return texts, files
+    async with contextlib.AsyncExitStack() as at_end:
+        at_end.push_async_callback(in_thread, parser.close_files)
+        try:
+            items = (await parser.parse()).multi_items()
+        except (MultiPartException, ValueError, KeyError) as error:
+            raise _unreadable(error) from None
+        texts = [(name, text) for name, text in items if isinstance(text, str)]
+        # Browsers send a file without a name for a field in which no file was chosen.
+        yield texts, [(name, file) for name, file in items if isinstance(file, UploadFile) and file.filename]
 
 
 # Forms with files
@@ -519,20 +525,19 @@ async def _read_form_with_files(
     if not 0 < declared_length(http_request) <= _SMALL_BYTES:
         # Until the reply is sent, because parsed forms must not pile up in memory.
         await take_turn(http_request, limits.file_forms)
-    async with _spool_body(http_request, max_upload_bytes) as content, turn(http_request, limits.parsed_file_forms):
-        pairs, files = await _parse_multipart(http_request, content, min(_MAX_FILES, max_connections()))
-        try:
-            body: FormT = await in_thread(_form_body, kind, pairs)
-            if body.request_id != request.request_id:
-                raise MalformedBody("The form and its address are for different questions. Reload the page.")
-            http_request.state.attempt = FormAttempt(body=body, request=request if is_visible else None)
-            # If the question is closed, the route reports it, with everything that was typed.
-            with contextlib.suppress(RequestClosed):
-                await _store_files(http_request, request, body, files)
-            return body
-        finally:
-            for _, file in files:
-                await file.close()
+    async with (
+        _spool_body(http_request, max_upload_bytes) as content,
+        turn(http_request, limits.parsed_file_forms),
+        _parse_multipart(http_request, content, min(_MAX_FILES, max_connections())) as (pairs, files),
+    ):
+        body: FormT = await in_thread(_form_body, kind, pairs)
+        if body.request_id != request.request_id:
+            raise MalformedBody("The form and its address are for different questions. Reload the page.")
+        http_request.state.attempt = FormAttempt(body=body, request=request if is_visible else None)
+        # If the question is closed, the route reports it, with everything that was typed.
+        with contextlib.suppress(RequestClosed):
+            await _store_files(http_request, request, body, files)
+        return body
 
 
 async def _store_files(http_request: HttpRequest, request: Request, body: FormBody, files: list[FilePart]) -> None:
