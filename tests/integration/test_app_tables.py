@@ -163,6 +163,7 @@ def test_damaged_table_accepts_no_answer(site: Site) -> None:
     ("unit", "zone", "time"),
     [
         ("us", "America/New_York", "9999-12-31 23:59:59"),
+        ("us", "Europe/Berlin", "1500-01-01 00:00:00"),
         ("us", "Europe/Berlin", "0001-01-01"),
         ("ns", "Europe/Berlin", "2262-04-11T23:47:16Z"),
     ],

@@ -76,6 +76,10 @@ class Login(BaseModel, str_min_length=2):
     password: SecretStr
 
 
+class Trimmed(BaseModel, str_strip_whitespace=True):
+    password: SecretStr = Field(min_length=8)
+
+
 class Refusal(BaseModel, validate_default=True):
     ok: Literal[False]
     reason: str = Field("", min_length=1)
@@ -213,6 +217,8 @@ def test_rows_cannot_repeat_a_long_description_without_limit() -> None:
         pytest.param(Open, {"count": "x"}, id="another name of a field"),
         pytest.param(Open, {"is_admin": True}, id="a hidden field"),
         pytest.param(tuple[()], [1], id="an empty tuple"),
+        pytest.param(int, "-" + "9" * 4300, id="negative number"),
+        pytest.param(Any, [-(10**4299)], id="negative number in JSON"),
     ],
 )
 def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: object) -> None:
@@ -226,6 +232,7 @@ def test_the_app_rejects_what_would_break_the_workflow(data_type: Any, value: ob
         (set[int | list[int]], [[1]]),
         (timedelta | int, -86_399_999_913_601),
         (Login, {"password": "x"}),
+        (Trimmed, {"password": " " * 8}),
         (Refusal, {}),
         (list[FilePath], ["x" * 300]),
         (create_model("Strict", __config__={"strict": True}, url=(AnyUrl, ...)), {"url": "https://a.b/a|b"}),

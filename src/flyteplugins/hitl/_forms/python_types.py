@@ -169,7 +169,7 @@ class AnswerSchema(GenerateJsonSchema):
             limits = {keyword: schema.get(name) for name, keyword in _LIMIT_KEYWORDS.items()}
             answer |= {keyword: _limit_as_text(limit) for keyword, limit in limits.items() if limit is not None}
         # A model's limits for text also apply to secrets and email addresses, but their schemas don't say so.
-        limits_text = self._config.str_min_length or self._config.str_max_length
+        limits_text = any(getattr(self._config, f"str_{name}", None) for name in _TEXT_RULES)
         # They also apply to a dataclass inside it, which may share its schema with other uses.
         inherits_limits = answer.get("format") in CHECKED_FORMATS or schema["type"] in ("dataclass", "definition-ref")
         is_strict_url = answer.get("format") == "uri" and (

@@ -50,6 +50,7 @@ MAX_INT_DIGITS = 4300
 """Python's own limit for turning text into an `int`. Longer numbers could keep the app busy."""
 
 _TOO_LARGE = 10**MAX_INT_DIGITS
+_TOO_SMALL = -_TOO_LARGE // 10
 
 
 def validate_unicode(text: str) -> str:
@@ -59,6 +60,16 @@ def validate_unicode(text: str) -> str:
     except UnicodeEncodeError:
         raise InvalidValue("The text contains half of a surrogate pair, which isn't valid Unicode.") from None
     return text
+
+
+def _check_integers(value: object) -> None:
+    """Rejects whole numbers that pydantic can't read back. Before 2.14, it counts a minus sign as a digit."""
+    parts = [value]
+    for part in parts:
+        if isinstance(part, (dict, list)):
+            parts.extend(part.values() if isinstance(part, dict) else part)
+        elif isinstance(part, int) and not _TOO_SMALL < part < _TOO_LARGE:
+            raise InvalidValue(f"The number is too long. Use at most {MAX_INT_DIGITS} digits, counting a minus sign.")
 
 
 def sentence(*parts: str) -> str:
@@ -130,8 +141,7 @@ class IntType(ParsedType):
             return self.parse_text(value)
         if isinstance(value, bool) or not isinstance(value, int):
             raise InvalidValue(f"{describe(value)} is not a whole number. Send an integer, such as 42.")
-        if abs(value) >= _TOO_LARGE:
-            raise InvalidValue(f"The number is too long. Use at most {MAX_INT_DIGITS} digits.")
+        _check_integers(value)
         check_limits(self.node, value)
         return value
 
@@ -409,6 +419,7 @@ class JsonType(TextType):
         except ValueError:
             raise InvalidValue("A number is too large for JSON. The limit is 1.8e308.") from None
         count_values(max(count_parts(content) - 1, size // 32))
+        _check_integers(content)
         if self.node.get("type") == "object":
             if not isinstance(content, dict):
                 raise InvalidValue(f"{describe_kind(content)} is not an object. Send one.")
