@@ -221,6 +221,24 @@ async def test_a_question_that_was_skipped_does_not_replace_the_next_one(proxy: 
     assert await other.status.aio() == "pending"
 
 
+async def test_a_skipped_question_does_not_replace_one_with_another_attachment(
+    proxy: FaultProxy, tmp_path: Path
+) -> None:
+    ask = partial(hitl.new_event.aio, "scan", bool)
+    proxy.fail(matching("PUT", "/attachments/"), Fault.hang(60))
+    with entered(task_context(tmp_path)):
+        asking = asyncio.create_task(ask(show="The first."))
+        await until_written(proxy, "/attachments/")
+        asking.cancel()
+        await asyncio.wait([asking])
+        other = await ask(show="The second.")
+
+    with entered(task_context(tmp_path)):
+        await ask(show="The first.")
+
+    assert await other.status.aio() == "pending"
+
+
 @pytest.mark.parametrize("folder", ["/responses/", "/00000000.json", "/00000001.json"])
 async def test_the_next_run_continues_a_review_even_if_the_store_says_that_it_is_missing(
     folder: str, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
