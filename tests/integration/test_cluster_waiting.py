@@ -21,6 +21,7 @@ from flyteplugins.hitl.errors import AppUnavailable, EventCancelled
 from tests.support.apps import running_app
 from tests.support.cli import hitl as command
 from tests.support.flyte_backend import DEPLOYING, FAILED, AppService, flyte_backend
+from tests.support.proxies import Fault, fault_proxy, matching
 from tests.support.sites import local_app
 from tests.support.stores import RunningStore, use_env
 from tests.support.stub_servers import fixed_server
@@ -140,6 +141,26 @@ async def test_an_app_with_another_store_is_an_error(
     name = app_name(backend)
     assert f"The app {name} uses a different store than this workflow" in message
     assert "FLYTE_HITL_STORE" in message
+
+
+async def test_a_full_store_is_not_blamed_on_the_app(
+    backend: AppService, s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "1")
+    with (
+        fault_proxy(s3_server.port) as proxy,
+        use_env(proxy.environment(s3_server)),
+        local_app(hitl_store()) as app,
+    ):
+        backend.address = app.endpoint
+        event = await ask()
+        proxy.fail(matching("PUT"), Fault.status(403), times=100_000)
+        wait = asyncio.ensure_future(event.wait.aio())
+        await asyncio.wait([wait], timeout=4)
+        proxy.clear()
+        await asyncio.to_thread(answer, event)
+
+        assert await asyncio.wait_for(wait, 60) is True
 
 
 async def test_an_app_that_only_returns_errors_is_an_error(

@@ -294,7 +294,7 @@ class ServedApp:
         self._address = ""
         self._started_at = -math.inf
         self._refused_for: FlyteApp | None = None
-        self._is_checked = False
+        self.is_checked = False
         self._problem: HitlError | None = None
         self._problem_since = 0.0
         self._failing_since: float | None = None
@@ -325,9 +325,9 @@ class ServedApp:
             self._problem = self._failing_since = None
         try:
             app = await self._find_or_start()
-            if app is not None and app.status in _ACTIVE and not self._is_checked:
+            if app is not None and app.status in _ACTIVE and not self.is_checked:
                 await self._probe(app)
-                self._is_checked = True
+                self.is_checked = True
         except HitlError as error:
             self._record_problem(error, now)
             return
@@ -395,7 +395,7 @@ class ServedApp:
         except ConnectError:
             self._refused_for = app
             raise
-        self._started_at, self._is_checked = now, False
+        self._started_at, self.is_checked = now, False
         return started
 
     async def _definition(self, app: FlyteApp | None) -> Definition:

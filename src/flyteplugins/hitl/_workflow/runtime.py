@@ -392,7 +392,10 @@ class ProcessRuntime(Runtime):
     async def _maintain(self, requests: Sequence[Request]) -> None:
         """Keeps the app on the cluster running and the inbox up to date during waits."""
         if self._served_app is not None:
-            await self._served_app.ensure_running()
+            with contextlib.suppress(StoreUnavailable):
+                if not self._served_app.is_checked:  # During an outage, the app isn't to blame for its store.
+                    await self.service.store.check_writable()
+                await self._served_app.ensure_running()
         await self._ended_runs.close(requests)
         await self.service.markers.write_missing()
 
