@@ -14,7 +14,9 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from flyteplugins.hitl import show
 from tests.support.browser import accepted, send
+from tests.support.files import wav
 from tests.support.sites import LocalApp
 
 pytestmark = pytest.mark.slow
@@ -168,3 +170,27 @@ def test_the_links_of_an_old_outcome_page_wait_for_a_proof(app: LocalApp, browse
             page.get_by_role("link", name="Next question").click()
             expect(page.locator("#live")).to_contain_text("can’t be reached")
     assert not [call for call in calls if "inbox=" in call]
+
+
+def test_a_hidden_tab_loads_its_recording_after_a_proof(app: LocalApp, browser: Browser) -> None:
+    with browser.new_context() as context:
+        page = context.new_page()
+        page.add_init_script("Object.defineProperty(document, 'hidden', { value: true, writable: true })")
+        page.goto(app.link(app.ask(show=show.Audio(wav(2)))).url)
+        expect(page.locator("audio")).to_have_js_property("src", "")
+
+        page.evaluate("document.hidden = false; document.dispatchEvent(new Event('visibilitychange'))")
+
+        expect(page.locator("audio")).to_have_js_property("duration", 2)
+
+
+def test_a_page_rejects_the_proof_of_another_machine(
+    app: LocalApp, browser: Browser, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with browser.new_context() as context:
+        page = context.new_page()
+        submit = a_form(app, page)
+        monkeypatch.setattr("platform.node", lambda: "another machine")
+        submit()
+
+        expect(page.locator("#live")).to_contain_text("wasn’t sent")

@@ -6,6 +6,7 @@ import base64
 import hashlib
 import hmac
 import json
+import platform
 import secrets
 import shlex
 from collections.abc import Iterable
@@ -206,12 +207,12 @@ def is_derived_key(key: str, token: str, purpose: str) -> bool:
     return hmac.compare_digest(derive_key(token, purpose).encode(), _to_bytes(key))
 
 
-def proof_key(token: str, port: int | None) -> str:
+def proof_key(token: str, port: int | None, *, is_local: bool = True) -> str:
     """An app proves that it knows a token by signing a random challenge with this key.
 
-    It depends on the port, so that another program can't get a valid proof from an app on another port.
+    It depends on the port, and for a local app on the machine. So another program can't pass on another app's proof.
     """
-    return derive_key(token, f"app on port {port}")
+    return derive_key(token, f"app on port {port}" + (f" of {platform.node()}" if is_local else ""))
 
 
 def base32(content: bytes) -> str:

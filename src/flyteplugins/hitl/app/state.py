@@ -364,7 +364,7 @@ PROOF_SECONDS = 8.0
 
 def proof_key_of_app(token: str, connection: HTTPConnection) -> str:
     _, port = connection.scope.get("server") or (None, None)
-    return proof_key(token, port)
+    return proof_key(token, port, is_local=state_of(connection).is_local)
 
 
 def proof_of_app(token: str, connection: HTTPConnection) -> str:

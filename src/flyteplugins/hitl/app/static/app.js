@@ -244,6 +244,20 @@ function holdLinks(connection) {
   document.addEventListener("auxclick", (event) => { if (event.button === 1) hold(event); });
 }
 
+// Chrome only loads audio and video once their tab is shown. By then, another program may have the script's port.
+function holdPlayers(connection) {
+  const sources = new Map(Array.from(document.querySelectorAll(".shown-player"), (player) => [player, player.src]));
+  for (const player of sources.keys()) {
+    player.removeAttribute("src");
+    player.load();
+  }
+  connection.addEventListener("state", () => {
+    if (document.hidden) return;
+    for (const [player, source] of sources) player.src = source;
+    sources.clear();
+  });
+}
+
 // People keep clicking while the app is slow, and the inbox may open the next question between two clicks. So the next
 // page needs the time of the last such click.
 function saveRepeatedClick() {
@@ -390,6 +404,7 @@ const connection = live && new Connection(live.dataset);
 if (connection) holdLinks(connection);
 // Later, another program may have the script's port.
 if (connection?.isDirect) for (const image of document.images) image.loading = "eager";
+if (connection?.isDirect && document.hidden) holdPlayers(connection);
 const form = document.querySelector("form.answer:not(.review-decision)");
 if (form && connection) {
   warnWhenLost(connection, "The app can’t be reached. Has the script ended? What you typed is still here.");
