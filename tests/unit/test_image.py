@@ -92,7 +92,15 @@ class TestImage:
         assert told.stdout.splitlines()[-1] == str(wheel)
 
     @pytest.mark.skipif(os.getuid() != 0, reason="creates a file for another user")
-    @pytest.mark.parametrize("share", [lambda wheel: os.chown(wheel, 65534, -1), let_a_stranger_write])
+    @pytest.mark.parametrize(
+        "share",
+        [
+            lambda wheel: os.chown(wheel, 65534, -1),
+            lambda wheel: os.chown(wheel.parent, 65534, -1),
+            lambda wheel: wheel.chmod(0o666),
+            let_a_stranger_write,
+        ],
+    )
     def test_it_ignores_a_wheel_of_another_user(
         self, share: Callable[[Path], None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:

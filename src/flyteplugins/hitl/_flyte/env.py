@@ -93,9 +93,12 @@ def image(wheel: str | os.PathLike[str] | None = None, *, python_version: tuple[
 def _is_own_wheel(file: Path) -> bool:
     """In a folder like /tmp, another user could have put their own wheel where ours used to be."""
     owners = (0, Path(__file__).stat().st_uid, *([os.getuid()] if os.name == "posix" else []))
-    if not (file.suffix == ".whl" and file.is_file() and file.lstat().st_uid in owners):
+    if file.suffix != ".whl" or not file.is_file():
         return False
-    return not (file.stat().st_mode & stat.S_IWGRP and has_acl(file))
+    if os.name != "posix":
+        return True
+    is_shared = file.stat().st_mode & (stat.S_IWOTH | (stat.S_IWGRP if has_acl(file) else 0))
+    return not is_shared and all(each.lstat().st_uid in owners for each in (file, *file.parents))
 
 
 def has_acl(path: Path) -> bool:
