@@ -111,6 +111,13 @@ async def test_a_deadline_during_an_outage_counts(proxy: FaultProxy) -> None:
 
 
 @pytest.mark.slow
+async def test_deadlines_count_while_only_listings_fail(proxy: FaultProxy) -> None:
+    events = [await ask(on_timeout=3, timeout_seconds=2) for _ in range(5)]
+    proxy.fail(matching("GET", "list-type"), Fault.status(503), ALWAYS)
+
+    assert await asyncio.wait_for(asyncio.gather(*(each.wait.aio() for each in events)), MAX_SECONDS) == [3] * 5
+
+
 async def test_an_answer_to_another_process_is_noticed_at_any_poll_interval(
     store_url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -203,3 +203,9 @@ async def test_many_or_long_reasons_are_cut_off() -> None:
 async def test_invalid_rejects_other_types(reasons: Any) -> None:
     with pytest.raises(TypeError, match=r"reason|must be paths"):
         Invalid(reasons)
+
+
+async def test_very_many_errors_of_a_model_are_only_counted() -> None:
+    [error] = await run_validator(TypeAdapter(list[int]).validate_python, ["x"] * 20_000)
+
+    assert error.reason == "It has 20,000 errors."

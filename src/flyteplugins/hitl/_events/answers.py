@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Literal
 
 from pydantic import JsonValue, ValidationError
@@ -33,7 +34,7 @@ from .._storage.records import (
     canonical_json,
     path_by_origin,
 )
-from .._storage.store import AppendOnlyLog, Clock, Store, new_nonce
+from .._storage.store import AppendOnlyLog, Clock, Store, new_nonce, retry_if_refused
 from .._text import quoted, short_repr
 from ..errors import (
     DamagedRecord,
@@ -306,7 +307,8 @@ class PendingAnswers:
         """
         length = await self._answers.length()
         recent = range(length)[-_MAX_RESENDS:]
-        entries = [entry for entry in await asyncio.gather(*map(self._answers.read, recent)) if entry is not None]
+        reads = (retry_if_refused(partial(self._answers.read, number)) for number in recent)
+        entries = [entry for entry in await asyncio.gather(*reads) if entry is not None]
         if len(entries) < len(recent):
             raise StoreUnavailable(f"Some answers in {self._folder} are missing. Check that the store is up.")
         earlier = [number for number, entry in zip(recent, entries, strict=True) if entry.nonce == response.nonce]
@@ -472,6 +474,8 @@ async def run_validator(validate: Validate, value: object) -> tuple[FieldError, 
     except InvalidAnswer as error:
         return limit_errors([_within_value(each) for each in error.errors])
     except ValidationError as error:
+        if error.error_count() > 10_000:  # Pydantic can only list all of them, which may take a gigabyte.
+            return (FieldError(field="value", reason=f"It has {error.error_count():,} errors."),)
         details = error.errors(include_url=False, include_input=False)
         return limit_errors(
             [FieldError(field=".".join(["value", *map(str, e["loc"])]), reason=e["msg"]) for e in details]

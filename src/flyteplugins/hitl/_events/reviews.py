@@ -506,9 +506,8 @@ class Progress:
         at_once, has_skipped = 1, False
         while True:
             numbers = range(state.number, state.number + at_once)
-            read = await asyncio.gather(
-                *(self._store.read(_batch_path(request_id, number), Batch) for number in numbers)
-            )
+            reads = (partial(self._store.read, _batch_path(request_id, number), Batch) for number in numbers)
+            read = await asyncio.gather(*map(retry_if_refused, reads))
             # Entries after a gap were written during this round, so the next round reads them.
             batches = [batch for batch in read[: read.index(None) if None in read else None] if batch is not None]
             if batches:
