@@ -18,6 +18,7 @@ from urllib.parse import urljoin, urlsplit
 import httpx
 import pytest
 
+from flyteplugins.hitl import show
 from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
 from flyteplugins.hitl.app import embedded, ports
 from tests.support.cli import hitl
@@ -208,3 +209,13 @@ def test_nobody_else_can_bind_the_port_of_a_public_app_on_an_ipv6_address(tmp_pa
                 stranger.bind(("fd00::1", port))
         finally:
             app.terminate()
+
+
+def test_the_key_for_attachments_expires_with_a_script(tmp_path: Path) -> None:
+    with local_app(str(tmp_path)) as app:
+        link = app.link(app.ask(show=show.File(b"private", name="notes.bin"))).url
+        [path] = {*re.findall(r'href="[./]*(attachment/.*?)"', httpx.get(link).text)}
+        assert httpx.get(f"{app.endpoint}/{path}").content == b"private"
+
+    with local_app(str(tmp_path)) as app:
+        assert httpx.get(f"{app.endpoint}/{path}").status_code == 403

@@ -33,11 +33,11 @@ from .bodies import declared_length
 from .rendering import base_of
 from .state import (
     EXIT_STACK,
-    FILES,
     HEAD_ONLY,
     Number,
     RequestByTokenOrPath,
     Token,
+    files_purpose,
     read_request,
     reserve_disk,
     state_of,
@@ -110,7 +110,7 @@ async def load_attachments(connection: HTTPConnection, request: Request, token: 
     """Loads what a page shows of the attachments. If one can't be read, the page says so."""
     blobs, attachments = Blobs(state_of(connection).service.store), request.question.show
     address = f"{base_of(connection)}attachment/{request.request_id}"
-    key = derive_key(token, FILES)
+    key = derive_key(token, files_purpose(connection))
     views: list[AttachmentView] = []
     bytes_left, seconds_left = _PAGE_BYTES, _PAGE_SECONDS
     for first in range(0, len(attachments), _READS_AT_ONCE):
@@ -213,7 +213,7 @@ async def _by_token_or_key(
     ] = None,
 ) -> Request:
     if key is not None:
-        token = await token_of_key(http_request, request_id, key, FILES)
+        token = await token_of_key(http_request, request_id, key, files_purpose(http_request))
     return await read_request(http_request, request_id, Credentials(token=token), takes_turn=False)
 
 

@@ -33,7 +33,7 @@ from .._forms.form import Form
 from .._forms.validation import label_from_name
 from .._text import invisible_characters, reveal_misleading, truncate
 from ..errors import BodyTooLarge
-from .state import proof_key_of_app, state_of
+from .state import files_purpose, proof_key_of_app, state_of
 
 _MAX_CHARACTERS = 16_000_000
 """For all values in a page, after escaping. This catches text that a template repeats, but `PageBudget` doesn't see."""
@@ -66,6 +66,7 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
         base=base_of(connection) if base is None else base,
         static_version=_static_version(connection),
         proof_key_of_app=lambda token: proof_key_of_app(token, connection),
+        files_purpose=lambda: files_purpose(connection),
         local_port=lambda: connection.scope["server"][1] if state_of(connection).is_local else "",
         current_time=lambda: state_of(connection).service.clock.now().isoformat(),
         **variables,

@@ -354,8 +354,13 @@ HEAD_ONLY = "flyteplugins.hitl.head_only"
 """The key that is set for HEAD requests, so that routes can skip expensive bodies."""
 
 
-FILES = "files"
-"""The purpose of a key that only loads attachments."""
+def files_purpose(connection: HTTPConnection) -> str:
+    """The purpose of a key that only loads attachments.
+
+    After a local app has stopped, browsers may send it to the next program on the port. So it expires with the app.
+    """
+    state = state_of(connection)
+    return f"files of {state.instance}" if state.is_local else "files"
 
 
 PROOF_SECONDS = 8.0
