@@ -11,6 +11,7 @@ from typing import Any
 
 from pydantic import JsonValue
 
+from .._storage.objects import is_disk_full
 from .._text import first_line, type_of
 from ..show import Figure, Image
 from .attachments import (
@@ -169,6 +170,8 @@ def _plotly_png(shown: Any) -> bytes:
     try:
         content: bytes = shown.to_image(format="png", scale=2)
     except Exception as error:  # A missing package and a missing browser raise different errors.
+        if is_disk_full(error):
+            raise
         raise CannotShow(
             f"plotly can't draw it: {first_line(error)}. Install `kaleido` and Chrome (`plotly_get_chrome`), "
             "or draw the figure elsewhere and show the image."

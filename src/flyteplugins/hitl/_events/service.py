@@ -195,6 +195,8 @@ class Service:
         if earlier is not None and was_abandoned(response):
             return earlier, response
         for other in replaced:
+            if not known.was_asked(other.request_id) and not await self.store.exists(request_path(other.request_id)):
+                continue  # Asking it failed. An outcome would close it for the next attempt.
             if await self.response(other) is None and known.begin_replacing(other, request):
                 await self.replace(other, request.request_id)
         if earlier is not None:
