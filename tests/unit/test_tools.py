@@ -759,6 +759,18 @@ def test_a_key_applies_across_the_traces_of_a_task(tmp_path: Path) -> None:
                 assert bank.refund("A", 50) == "Refund 1"
 
 
+def test_identical_calls_in_traces_only_need_a_person_if_a_restart_missed_one(tmp_path: Path) -> None:
+    bank = Bank(when=lambda **_: False)
+    with answers({"refund": False}):
+        for names in (["first", "third"], ["first", "second"]):  # At first, Flyte failed to start the second one.
+            context = task_context(tmp_path)
+            for name in names:
+                with in_trace(context, name):
+                    result = bank.refund("A", 50)
+    assert bank.paid == [50, 50]
+    assert "may have run already" in result
+
+
 @pytest.mark.parametrize("replayed", [["first", "second"], ["second"]])
 def test_a_restart_does_not_repeat_a_retry_in_another_trace(replayed: list[str], tmp_path: Path) -> None:
     bank = Bank(when=failing_rule([ConnectionError()], needs_person=False))

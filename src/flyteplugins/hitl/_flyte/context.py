@@ -73,6 +73,7 @@ class Attempt:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
         unsent_attachments: The `show=` values of the questions that couldn't be asked.
+        seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
         unfinished_calls: The tool calls that a retry can take over, by hash.
         nonce: Identifies the records that this attempt wrote.
@@ -81,6 +82,7 @@ class Attempt:
     earlier: RequestHistory = field(default_factory=RequestHistory)
     sections: dict[str, str] = field(default_factory=dict)
     unsent_attachments: list[object] = field(default_factory=list)
+    seen_calls: set[str] = field(default_factory=set)
     uncertain_calls: set[str] = field(default_factory=set)
     unfinished_calls: dict[str, list[CallPlace]] = field(default_factory=dict)
     nonce: str = field(default_factory=new_nonce)

@@ -12,6 +12,7 @@ import json
 import logging
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
 from .. import show
@@ -89,13 +90,10 @@ class ToolCall:
         except IndexError:
             retried = None
         self._is_retry = retried is not None
-        # The retry of a traced tool is another action, so it also has a number of its own.
-        if retried is None or retried.origin != self._origin:
-            self._own_place = context.CallPlace(self._attempt.count(self._origin.action, self._content), self._origin)
-        else:
-            self._own_place = retried
-        self._place = retried or self._own_place
-        self._origin = self._place.origin
+        self._place = retried or context.CallPlace(
+            self._attempt.count(self._origin.action, self._content), self._origin
+        )
+        self._origin = self._place.origin  # The retry of a traced tool is another action.
 
     async def start(self) -> inspect.BoundArguments | None:
         """Returns the arguments to run the tool with, or `None` if it must not run."""
@@ -114,12 +112,10 @@ class ToolCall:
             self._links = await self._retry(self._runtime.service.links)
             if self._is_retry:
                 was_retried = not await self._record_retry()
-                if self._own_place != self._place:  # If Flyte skips the first trace after a restart, it starts here.
-                    await self._create(f"{self._id_at(self._own_place)}/warned", Record(nonce=new_nonce()))
             else:
-                was_retried = await self._read(f"{self._id_at(self._place)}/retried", Record) is not None
+                was_retried = await self._read(f"{self._numbered_id}/retried", Record) is not None
             await self._prepare()
-            was_retried &= self._id == self._id_at(self._place)  # With a key, the number doesn't matter.
+            was_retried &= self._id == self._numbered_id  # With a key, the number doesn't matter.
             may_run = await self._claim()
         except BaseException as error:
             is_answer = isinstance(error, Declined) and self._was_asked
@@ -140,7 +136,25 @@ class ToolCall:
         key = await self._apply(self._tool.key) if self._tool.key else None
         if key is not None:
             self._origin = context.without_trace(self._origin)
-        self._id = self._id_at(self._place) if key is None else self._links.call_id(self._digest(self._origin, key))
+        self._id = self._numbered_id if key is None else self._links.call_id(self._digest(self._origin, key))
+        self._attempt.seen_calls.add(self._id)
+
+    async def _may_repeat_another_trace(self) -> bool:
+        """Whether an earlier attempt made an identical call in a trace that this attempt hasn't reached.
+
+        Flyte gives the retry of a trace another name, even if it failed before the tool was called.
+        """
+        task = context.without_trace(self._origin)
+        if task == self._origin:
+            return False
+        folder = f"traced/{self._links.call_id(self._digest(task, self._content))}"
+        await self._create(f"{folder}/{self._id}", Record(nonce=new_nonce()))
+
+        async def call_ids() -> set[str]:
+            paths = self._runtime.service.store.paths(self._path(folder).removesuffix(".json"))
+            return {PurePosixPath(path).stem async for path in paths}
+
+        return not await self._retry(call_ids) <= self._attempt.seen_calls
 
     async def _leave_number(self, error: BaseException) -> None:
         unfinished = self._attempt.unfinished_calls.setdefault(self._content, [])
@@ -151,11 +165,12 @@ class ToolCall:
 
     async def _record_retry(self) -> bool:
         """Creates the `retried` record. Returns whether this attempt wrote it."""
-        record, _ = await self._create(f"{self._id_at(self._place)}/retried", Record(nonce=self._attempt.nonce))
+        record, _ = await self._create(f"{self._numbered_id}/retried", Record(nonce=self._attempt.nonce))
         return record.nonce == self._attempt.nonce
 
-    def _id_at(self, place: context.CallPlace) -> str:
-        return self._links.call_id(self._digest(place.origin, (self._content, place.number)))
+    @property
+    def _numbered_id(self) -> str:
+        return self._links.call_id(self._digest(self._place.origin, (self._content, self._place.number)))
 
     async def _has(self, name: str) -> bool:
         return await self._read(f"{self._id}/{name}", Record) is not None
@@ -216,6 +231,8 @@ class ToolCall:
         return False
 
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
+        if await self._may_repeat_another_trace():
+            self._attempt.uncertain_calls.add(self._content)
         # A question must keep its text after a restart, with or without the warning, or its answer would be lost.
         if self._content in self._attempt.uncertain_calls and not await self._has("asked"):
             await self._create(f"{self._id}/warned", Record(nonce=new_nonce()))
