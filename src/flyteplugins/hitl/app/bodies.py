@@ -505,7 +505,7 @@ async def _parse_multipart(
         at_end.push_async_callback(in_thread, parser.close_files)
         try:
             items = (await parser.parse()).multi_items()
-        except (MultiPartException, ValueError, KeyError) as error:
+        except (MultiPartException, ValueError, KeyError, TypeError) as error:
             raise _unreadable(error) from None
         texts = [(name, text) for name, text in items if isinstance(text, str)]
         # Browsers send a file without a name for a field in which no file was chosen.

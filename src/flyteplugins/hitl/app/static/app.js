@@ -403,8 +403,8 @@ if (sent) forgetDrafts(sent.dataset.sent);
 const connection = live && new Connection(live.dataset);
 if (connection) holdLinks(connection);
 // Later, another program may have the script's port.
-if (connection?.isDirect) for (const image of document.images) image.loading = "eager";
-if (connection?.isDirect && document.hidden) holdPlayers(connection);
+if (connection && IS_LOCAL) for (const image of document.images) image.loading = "eager";
+if (connection && IS_LOCAL && document.hidden) holdPlayers(connection);
 const form = document.querySelector("form.answer:not(.review-decision)");
 if (form && connection) {
   warnWhenLost(connection, "The app can’t be reached. Has the script ended? What you typed is still here.");
