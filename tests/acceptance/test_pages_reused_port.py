@@ -194,3 +194,14 @@ def test_a_page_rejects_the_proof_of_another_machine(
         submit()
 
         expect(page.locator("#live")).to_contain_text("wasn’t sent")
+
+
+def test_a_page_says_that_its_attachments_have_expired(app: LocalApp, browser: Browser) -> None:
+    with browser.new_context() as context:
+        page = context.new_page()
+        page.goto(app.link(app.ask(show=show.Audio(wav()))).url)
+        app.stop()
+        app.restart()
+        page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+
+        expect(page.locator("#live")).to_contain_text("reload the page")

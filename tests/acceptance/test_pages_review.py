@@ -778,7 +778,8 @@ def test_pressing_enter_twice_saves_one_item(app: LocalApp, page: Page) -> None:
 @pytest.mark.parametrize(
     ("data_type", "labels", "keys", "decision"),
     [
-        (Literal[0, 1], None, "1", 1),
+        (Literal[-1, 1], None, "1", 1),
+        (Literal["0 stars", "1 star"], None, "1", "1 star"),
         (Literal["Approve", "Reject", "2 reviewers"], None, "2", "Reject"),
         (bool, ("No problem", "Yes, flag it"), "yn2", False),
     ],

@@ -9,6 +9,7 @@ import json
 import platform
 import secrets
 import shlex
+import sys
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -212,7 +213,8 @@ def proof_key(token: str, port: int | None, *, is_local: bool = True) -> str:
 
     It depends on the port, and for a local app on the machine. So another program can't pass on another app's proof.
     """
-    return derive_key(token, f"app on port {port}" + (f" of {platform.node()}" if is_local else ""))
+    machine = platform.node() if is_local and sys.platform != "darwin" else ""  # A Mac's name changes with its network.
+    return derive_key(token, f"app on {machine}:{port}")
 
 
 def base32(content: bytes) -> str:

@@ -271,7 +271,6 @@ class Waiter:
         try:
             while self._is_needed():
                 began = loop.time()
-                self._ring_past_deadline()
                 try:
                     await self._retry(self._poll)
                 except Exception:
@@ -310,8 +309,8 @@ class Waiter:
 
     async def _poll(self) -> None:
         """Reads the doorbells, and checks for answers if one has changed."""
-        await self._service.now()  # Notices if the machine's clock has jumped.
         self._ring_past_deadline()  # Even if the rest of this poll keeps failing.
+        await self._service.now()  # Notices if the machine's clock has jumped.
         origins = {wait.origin_id for wait in tuple(self._waits)}
         self._doorbells = {origin_id: value for origin_id, value in self._doorbells.items() if origin_id in origins}
         now = asyncio.get_running_loop().time()

@@ -43,11 +43,11 @@ class _PublishedPackage(PipPackages):
 
     def validate(self) -> None:
         super().validate()  # type: ignore[no-untyped-call]
-        _warn_of_checkout()
+        _warn_of_unused_source()
 
 
 @cache  # The image of the app has this layer, too.
-def _warn_of_checkout() -> None:
+def _warn_of_unused_source() -> None:
     source = _install_source()
     if source is not None and source.is_dir():
         logger.warning(
@@ -55,6 +55,12 @@ def _warn_of_checkout() -> None:
             "may differ, or that version may not exist. To use your own, build a wheel with `pip wheel --no-deps "
             "--wheel-dir dist %s`, and pass its path to `hitl.image`.",
             *(source, __version__, source),
+        )
+    elif source is not None and source.suffix == ".whl" and source.is_file():
+        logger.warning(
+            "Another user could replace %s, so the image installs the published version %s. To use that wheel anyway, "
+            "pass its path to `hitl.image`.",
+            *(source, __version__),
         )
 
 

@@ -124,7 +124,7 @@ def parse_timestamp(text: str, unit: str, zone: str | None) -> int:
     count: int = (moment - _EPOCH) // _SECOND * 10**digits + int(typed_digits.ljust(digits, "0") or "0")
     if abs(count) >= 2**63 - (0 if zone is None else 86_400 * 10**digits):  # The local time has to fit, too.
         raise InvalidValue("The column only holds times from 1678 to 2261.")
-    if zone not in (None, "UTC") and moment.year < 1678:  # They would crash pandas 2.
+    if zone not in (None, "UTC") and moment.year < 1678:  # Earlier times with a time zone crash pandas 2.
         raise InvalidValue("The column only holds times from 1678 on.")
     try:
         moment.astimezone(timezone.utc).astimezone(find_zone(zone or "UTC") or timezone.utc)

@@ -381,9 +381,10 @@ async def create_event(
         on_error.callback(lambda: attempt.undo_count(turn, *known_as))
         endpoint = None
         if items or show is not None or table is not None:
-            # The content has no digest yet, so only the same object is known to be the same. Its ID must stay unique.
+            # The content has no digest yet, so only the same object is known to be the same.
             reuse_turn(question.fingerprint(), str(id(show)) if table is None else new_nonce())
-            on_error.callback(attempt.unsent_attachments.append, show)
+            if key is None:
+                on_error.callback(attempt.unsent_attachments.append, show)
             # Find the app first. If the store or the app is unavailable, the error comes before large uploads.
             endpoint = await retry(find_endpoint)
             question = await runtime.retries.loop.run(

@@ -36,8 +36,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger("flyteplugins.hitl")
 
 _RERUN_WARNING = (
-    "**This may have run already. Run it again?** It was started, but no result was recorded. Check what it did "
-    "before you decide.\n\n"
+    "**This may have run already. Run it again?** An identical call was made before, and its outcome is unknown. "
+    "Check what it did before you decide.\n\n"
 )
 
 _unused_starts: dict[str, str] = {}

@@ -91,6 +91,7 @@ class PageState(BaseModel):
     proof: str
     status: Status | None = None
     check: str = ""
+    instance: str = ""
 
 
 class Health(BaseModel):
@@ -237,7 +238,7 @@ async def state_for_page(
     if response is None and state.ended_runs is not None:
         state.ended_runs.check_soon(request)
     checked = "" if check is None else f"{check.number} {check.state}"
-    return PageState(proof=proof_of_app(token, http_request), status=current, check=checked)
+    return PageState(proof=proof_of_app(token, http_request), status=current, check=checked, instance=state.instance)
 
 
 async def _read_state(

@@ -67,6 +67,7 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
         static_version=_static_version(connection),
         proof_key_of_app=lambda token: proof_key_of_app(token, connection),
         files_purpose=lambda: files_purpose(connection),
+        instance=lambda: state_of(connection).instance,
         local_port=lambda: connection.scope["server"][1] if state_of(connection).is_local else "",
         current_time=lambda: state_of(connection).service.clock.now().isoformat(),
         **variables,

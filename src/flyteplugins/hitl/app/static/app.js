@@ -349,6 +349,17 @@ function watchForOutcome(connection) {
   });
 }
 
+// The addresses of a script's attachments expire when it ends.
+function watchForRestart(connection) {
+  let known = live.dataset.instance;
+  if (!known || !document.querySelector('[href*="attachment/"]')) return;
+  connection.addEventListener("state", ({ detail: { status, instance } }) => {
+    if (status !== "pending" || instance === known) return;
+    known = instance;
+    showStatus("The app has restarted. You can still answer. To open an attachment, reload the page.");
+  });
+}
+
 // In the inbox, the next question replaces the last one quickly. A double click or a held key must not answer both.
 function ignoreLeftoverInput() {
   const first = { capture: true, once: true };
@@ -402,6 +413,7 @@ const sent = document.querySelector("[data-sent]");
 if (sent) forgetDrafts(sent.dataset.sent);
 const connection = live && new Connection(live.dataset);
 if (connection) holdLinks(connection);
+if (connection) watchForRestart(connection);
 // Later, another program may have the script's port.
 if (connection && IS_LOCAL) for (const image of document.images) image.loading = "eager";
 if (connection && IS_LOCAL && document.hidden) holdPlayers(connection);
