@@ -337,6 +337,7 @@ def flyte_backend() -> Iterator[AppService]:
             port=port,
             log_level="error",
             lifespan="off",
+            ws="none",
             timeout_graceful_shutdown=1,
         )
     )
