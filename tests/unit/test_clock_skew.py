@@ -272,3 +272,16 @@ async def test_a_restarted_task_with_a_fast_clock_still_notifies(
     Notifier(task).notify(FormLink(request=request, endpoint="", token=""), [Address(missing="WEBHOOK")], None)
 
     await asyncio.wait_for(delivered(), 30)
+
+
+async def test_an_old_measurement_of_a_wrong_clock_decides_no_deadline(
+    proxy: FaultProxy, s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """NTP may have corrected the clock gradually since then."""
+    monkeypatch.setattr("flyteplugins.hitl._storage.store._SYNC_SECONDS", 0)
+    app = machine(s3_server.fresh(), minutes=-5)
+    await app.now()
+    proxy.fail(matching(), Fault.status(403), times=1000)
+
+    with pytest.raises(StoreUnavailable):
+        await app.now(is_required=True)

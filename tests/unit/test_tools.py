@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import pkgutil
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +16,7 @@ from zoneinfo import ZoneInfo
 
 import flyte
 import pytest
+import rich.markup
 from flyte.ai import agents
 from flyte.io import File
 from flyte.models import TaskContext
@@ -800,3 +802,38 @@ async def test_a_tool_that_timed_out_while_it_ran_needs_a_person(is_finished: bo
 
         assert "may have run already" in await pay(5)
     assert paid == [5]
+
+
+@pytest.mark.parametrize("is_own_error", [False, True])
+def test_a_repeat_needs_a_person_if_the_error_came_after_the_tool(is_own_error: bool, attempt: Attempt) -> None:
+    paid: list[int] = []
+
+    def pay(amount: int) -> str:
+        paid.append(amount)
+        if is_own_error:
+            raise OSError("The bank is down.")
+        return "paid"
+
+    @hitl.requires_approval(when=lambda amount: False)
+    @functools.wraps(pay)
+    def traced(amount: int) -> str:
+        pay(amount)
+        raise OSError("Flyte can't store the result.")
+
+    with answers({} if is_own_error else {"pay": False}), attempt():
+        for _ in range(2):
+            with suppress(OSError):
+                traced(5)
+    assert len(paid) == (2 if is_own_error else 1)
+
+
+def test_a_reason_is_not_markup_for_the_log_of_a_failed_task(attempt: Attempt) -> None:
+    @hitl.requires_approval
+    def deploy() -> None: ...
+
+    reason = "See [/x] and [link=https://example.org]this" + "\\" * 9000
+    with answers({"deploy": hitl.testing.declined(reason)}), attempt(), pytest.raises(hitl.Declined) as caught:
+        deploy()
+
+    assert rich.markup.render(str(caught.value)).plain == str(caught.value)
+    assert (len(str(caught.value)) < 3000, caught.value.reason) == (True, reason)

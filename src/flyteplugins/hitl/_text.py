@@ -32,6 +32,7 @@ _EMOJI = re.compile("[\U0001f300-\U0001faff]")
 
 _CHUNK_CHARACTERS = 10_000
 _MAX_INVISIBLE = 100
+_MAX_ERROR_CHARACTERS = 2000
 
 _MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028-\u202e\u2066-\u2069]")
 
@@ -86,6 +87,14 @@ def clean_line(text: str, limit: int = 0) -> str:
     """Like `clean`, but joins the lines so that the text can't imitate our messages. A limit of 0 keeps all of it."""
     kept = " ".join(clean(text).split())
     return kept if not limit or len(kept) <= limit else f"{kept[: limit - 1]}…"
+
+
+def without_markup(text: str) -> str:
+    """Like `clean_line`, for an error that may end a task.
+
+    On a laptop, Flyte logs that error as Rich markup. A tag such as `[/x]` would make it fail, and long text is slow.
+    """
+    return re.sub(r"\[(?=[a-z#/@])", "[ ", clean_line(text, _MAX_ERROR_CHARACTERS))
 
 
 def _clean_character(character: str) -> str:

@@ -347,7 +347,7 @@ class StoreClock:
         self._tried_at = self._next_sync = -math.inf
         self._refreshing = Slots(1)
         self._lead = self._lead_now()
-        self._is_known = False
+        self._known_until = -math.inf
 
     def now(self) -> datetime:
         return self._machine.now() + self._difference - self._step_since(self._lead)
@@ -371,8 +371,8 @@ class StoreClock:
         """
         if step := self._step_since(self._lead):
             self._lead, self._difference = self._lead_now(), self._difference - step
-            self._next_sync, self._is_known = -math.inf, False
-        must_measure = is_required and not self._is_known
+            self._next_sync = self._known_until = -math.inf
+        must_measure = is_required and time.monotonic() > self._known_until
         if time.monotonic() < self._next_sync and not must_measure:
             return
         # Before the first `await`, so that concurrent calls don't all measure.
@@ -406,10 +406,11 @@ class StoreClock:
             written = meta["last_modified"]
             # Stores truncate timestamps to whole seconds.
             least, most = written - ended, written + timedelta(seconds=1) - started
-            self._lead, self._difference, self._is_known = lead, max(least, min(most, timedelta())), True
-            pause = _RETRY_SECONDS if abs(self._difference) > _WRONG_BY else _SYNC_SECONDS
+            self._lead, self._difference = lead, max(least, min(most, timedelta()))
+            is_wrong = abs(self._difference) > _WRONG_BY  # Then NTP may correct it gradually, without a jump.
             self._tried_at = time.monotonic()
-            self._next_sync = self._tried_at + (0 if is_slow else pause)
+            self._known_until = self._tried_at + (_SYNC_SECONDS if is_wrong else math.inf)
+            self._next_sync = self._tried_at + (0 if is_slow else _RETRY_SECONDS if is_wrong else _SYNC_SECONDS)
             return
         raise StoreUnavailable(f"The clock of the store {self._store.url} can't be read. Try again in a moment.")
 

@@ -395,6 +395,7 @@ class ProcessRuntime(Runtime):
             with contextlib.suppress(StoreUnavailable):
                 if not self._served_app.is_checked:  # During an outage, the app isn't to blame for its store.
                     await self.service.store.check_writable()
+                    await self.service.store.require_up()
                 await self._served_app.ensure_running()
         await self._ended_runs.close(requests)
         await self.service.markers.write_missing()

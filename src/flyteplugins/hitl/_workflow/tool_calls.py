@@ -10,6 +10,7 @@ import inspect
 import itertools
 import json
 import logging
+import traceback
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import PurePosixPath
@@ -24,8 +25,8 @@ from .._forms.tool_arguments import Parameters, is_edited, strings_in, to_stable
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
-from .._text import clean_line, invisible_characters
-from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
+from .._text import clean_line, invisible_characters, without_markup
+from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError, StoreUnavailable
 from .requests import create_event, validate_key
 from .runtime import current_runtime
 from .terminal import READ_ONLY, print_message
@@ -152,7 +153,10 @@ class ToolCall:
 
         async def call_ids() -> set[str]:
             paths = self._runtime.service.store.paths(self._path(folder).removesuffix(".json"))
-            return {PurePosixPath(path).stem async for path in paths}
+            found = {PurePosixPath(path).stem async for path in paths}
+            if self._id not in found:  # A gateway's error page looks like an empty listing.
+                raise StoreUnavailable("A listing lacks a record that was just written. Check that the store is up.")
+            return found
 
         return not await self._retry(call_ids) <= self._attempt.seen_calls
 
@@ -177,11 +181,17 @@ class ToolCall:
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
-        """Wraps the tool and `finish`. If the caller times out in there, its retry needs a person."""
+        """Wraps the tool and `finish`. If the caller can't know whether the tool worked, its retry needs a person."""
         try:
             yield
         except (asyncio.CancelledError, KeyboardInterrupt):
             self._attempt.uncertain_calls.add(self._content)
+            raise
+        except Exception as error:
+            # A task or a trace can fail after its function has returned, such as when Flyte stores the result.
+            code = getattr(inspect.unwrap(self._tool.function), "__code__", None)
+            if code and all(frame.f_code is not code for frame, _ in traceback.walk_tb(error.__traceback__)):
+                self._attempt.uncertain_calls.add(self._content)
             raise
 
     async def finish(self, result: Any) -> Any:
@@ -380,9 +390,8 @@ class ToolCall:
 
     def _declined_error(self, why: str, reason: str) -> Declined:
         what = "may have run already, and wasn't run again" if self._may_have_run else "wasn't run"
-        return Declined(
-            f"`{self._tool.name}` {what}. {why}" + (f" Reason: {clean_line(reason)}" if reason else ""), reason
-        )
+        shown = clean_line(reason) if self._parameters.returns_text else without_markup(reason)
+        return Declined(f"`{self._tool.name}` {what}. {why}" + (f" Reason: {shown}" if reason else ""), reason)
 
     @property
     def _arguments(self) -> dict[str, Any]:
