@@ -171,3 +171,10 @@ def test_damaged_table_accepts_no_answer(site: Site) -> None:
 def test_time_that_does_not_fit_in_the_zone_is_rejected(site: Site, unit: Any, zone: str, time: str) -> None:
     link = site.ask(pd.DataFrame, initial=pd.DataFrame({"at": [pd.Timestamp("2020-01-01", tz=zone).as_unit(unit)]}))
     assert site.send_json(link, {"edited": [[0, 0, time]]}).status_code == 422
+
+
+def test_an_accepted_time_is_still_valid_in_the_zone_of_its_column(site: Site) -> None:
+    initial = pd.DataFrame({"at": [pd.Timestamp("2020-01-01", tz="Europe/Berlin").as_unit("us")]})
+    link = site.ask(pd.DataFrame, initial=initial)
+    assert site.send_json(link, {"edited": [[0, 0, "1678-01-01T00:00:00+14:00"]]}).status_code == 200
+    assert site.client.get(link.form_url).status_code == 200

@@ -64,6 +64,7 @@ Kind = Literal["int", "float", "bool", "str", "date", "datetime", "choice", "oth
 _FRACTION = re.compile(r"(?<=:[0-9]{2}:[0-9]{2})\.([0-9]{1,9})")
 _FIXED_ZONE = re.compile(r"UTC([+-])([0-9]{2}):([0-9]{2})")
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EARLIEST_IN_ZONE = datetime(1677, 12, 31, tzinfo=timezone.utc)  # Much earlier times with a zone crash pandas 2.
 _SECOND = timedelta(seconds=1)
 
 _FLOAT_FORMATS = {16: "<e", 32: "<f", 64: "<d"}
@@ -124,7 +125,7 @@ def parse_timestamp(text: str, unit: str, zone: str | None) -> int:
     count: int = (moment - _EPOCH) // _SECOND * 10**digits + int(typed_digits.ljust(digits, "0") or "0")
     if abs(count) >= 2**63 - (0 if zone is None else 86_400 * 10**digits):  # The local time has to fit, too.
         raise InvalidValue("The column only holds times from 1678 to 2261.")
-    if zone not in (None, "UTC") and moment.year < 1678:  # Earlier times with a time zone crash pandas 2.
+    if zone not in (None, "UTC") and moment < _EARLIEST_IN_ZONE:
         raise InvalidValue("The column only holds times from 1678 on.")
     try:
         moment.astimezone(timezone.utc).astimezone(find_zone(zone or "UTC") or timezone.utc)
