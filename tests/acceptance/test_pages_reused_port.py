@@ -172,16 +172,17 @@ def test_the_links_of_an_old_outcome_page_wait_for_a_proof(app: LocalApp, browse
     assert not [call for call in calls if "inbox=" in call]
 
 
-def test_a_hidden_tab_loads_its_recording_after_a_proof(app: LocalApp, browser: Browser) -> None:
+def test_a_recording_plays_without_asking_the_port_again(app: LocalApp, browser: Browser) -> None:
     with browser.new_context() as context:
         page = context.new_page()
-        page.add_init_script("Object.defineProperty(document, 'hidden', { value: true, writable: true })")
-        page.goto(app.link(app.ask(show=show.Audio(wav(2)))).url)
-        expect(page.locator("audio")).to_have_js_property("src", "")
-
-        page.evaluate("document.hidden = false; document.dispatchEvent(new Event('visibilitychange'))")
-
-        expect(page.locator("audio")).to_have_js_property("duration", 2)
+        page.goto(app.link(app.ask(show=show.Audio(wav(60)))).url)
+        player = page.locator("audio[src^='blob:']")
+        expect(player).to_have_js_property("duration", 60)
+        app.stop()
+        with stranger(app.port, b"{}") as calls:
+            player.evaluate("player => player.load()")
+            expect(player).to_have_js_property("duration", 60)
+    assert not [call for call in calls if "/attachment/" in call]
 
 
 def test_a_page_rejects_the_proof_of_another_machine(

@@ -86,7 +86,7 @@ class Watched:
         return self.requests.count((method, path))
 
     def _on_request(self, request: Request) -> None:
-        parts = urlsplit(request.url)
+        parts = urlsplit(request.url.removeprefix("blob:"))
         self.requests.append((request.method, parts.path))
         if parts.netloc != self.host:
             self.faults.append(f"request to another host: {request.url}")

@@ -143,18 +143,24 @@ class Connection extends EventTarget {
     document.addEventListener("visibilitychange", () => { if (!document.hidden) this.recheck(); });
   }
 
+  // Sends a request that is safe even if another program answers it.
+  fetch(address, signal) {
+    return this.sender.fetch(String(address), {
+      cache: "no-store",
+      credentials: this.credentials,
+      redirect: this.isDirect ? "error" : "follow",
+      referrer: "", // In Firefox, the frame would otherwise send the address of this page.
+      referrerPolicy: "no-referrer",
+      signal,
+    });
+  }
+
   // Returns the state of the question. Throws if the app can't be reached.
   async check() {
     let state;
     try {
       const challenge = toHex(crypto.getRandomValues(new Uint8Array(16)));
-      const reply = await this.sender.fetch(`${this.address}&challenge=${challenge}`, {
-        cache: "no-store",
-        credentials: this.credentials,
-        referrer: "", // In Firefox, the frame would otherwise send the address of this page.
-        referrerPolicy: "no-referrer",
-        signal: AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS),
-      });
+      const reply = await this.fetch(`${this.address}&challenge=${challenge}`, AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS));
       state = await reply.json();
       if (!(await isProof(state.proof, this.proofKey, challenge))) throw new Error("Another program is using this address.");
     } catch (error) {
@@ -244,18 +250,25 @@ function holdLinks(connection) {
   document.addEventListener("auxclick", (event) => { if (event.button === 1) hold(event); });
 }
 
-// Chrome only loads audio and video once their tab is shown. By then, another program may have the script's port.
-function holdPlayers(connection) {
+// A player loads parts of its file at any time, even after another program has taken the script's port. Its reply could
+// put a page into the browser's cache, or ask for the token as the referrer. So players only get a downloaded copy.
+async function downloadPlayers(connection) {
   const sources = new Map(Array.from(document.querySelectorAll(".shown-player"), (player) => [player, player.src]));
   for (const player of sources.keys()) {
     player.removeAttribute("src");
     player.load();
   }
-  connection.addEventListener("state", () => {
-    if (document.hidden) return;
-    for (const [player, source] of sources) player.src = source;
-    sources.clear();
-  });
+  for (const [player, source] of sources) {
+    try {
+      const reply = await connection.fetch(source);
+      if (!reply.ok) throw new Error(reply.statusText);
+      player.src = URL.createObjectURL(await reply.blob());
+    } catch {
+      const problem = document.createElement("p");
+      problem.textContent = "This file couldn’t be loaded. Download it instead.";
+      player.replaceWith(problem);
+    }
+  }
 }
 
 // People keep clicking while the app is slow, and the inbox may open the next question between two clicks. So the next
@@ -416,7 +429,7 @@ if (connection) holdLinks(connection);
 if (connection) watchForRestart(connection);
 // Later, another program may have the script's port.
 if (connection && IS_LOCAL) for (const image of document.images) image.loading = "eager";
-if (connection && IS_LOCAL && document.hidden) holdPlayers(connection);
+if (IS_LOCAL && live?.dataset.instance) downloadPlayers(connection);
 const form = document.querySelector("form.answer:not(.review-decision)");
 if (form && connection) {
   warnWhenLost(connection, "The app can’t be reached. Has the script ended? What you typed is still here.");

@@ -24,7 +24,8 @@ class TableEditor {
   async load() {
     this.showMessage("Loading the table…");
     try {
-      const response = await fetch(new URL(this.root.dataset.source, location.href), { credentials: connection?.credentials });
+      const address = new URL(this.root.dataset.source, location.href);
+      const response = await (IS_LOCAL && connection ? connection.fetch(address) : fetch(address));
       if (!response.ok) throw new Error(String(response.status));
       this.model = new TableModel(await response.json());
     } catch {
