@@ -56,7 +56,7 @@ from .._storage.records import (
     path_by_origin,
 )
 from .._storage.store import new_nonce
-from .._text import clean_line, first_line, short_repr, type_of, without_markup
+from .._text import clean_line, first_line, short_repr, type_of
 from ..errors import (
     BodyTooLarge,
     DamagedRecord,
@@ -213,9 +213,8 @@ class WaitableRequest(Generic[T]):
         except InvalidValue as error:
             raise DamagedRecord(
                 f"The stored answer to “{self.request.question.name}” ({self.request.request_id}) is "
-                f"invalid: {without_markup(str(error))} A validator of its type no longer accepts it, or another "
-                "program wrote it. Move checks that depend on the time or on other systems to `validate=`, or ask "
-                "again."
+                f"invalid: {error} A validator of its type no longer accepts it, or another program wrote it. Move "
+                "checks that depend on the time or on other systems to `validate=`, or ask again."
             ) from None
 
     async def _value(self, response: Response, *, is_accepted: bool = False) -> T:
@@ -293,7 +292,7 @@ def _event_closed(request: Request, response: Response) -> EventClosed:
             "This attempt should end.",
             response,
         )
-    reason = f": {without_markup(response.comment)}" if response.comment else "."
+    reason = f": {clean_line(response.comment)}" if response.comment else "."
     return EventCancelled(f"“{name}” was canceled{reason}", response)
 
 

@@ -13,6 +13,7 @@ const SOON_MS = 5 * 60 * 1000;
 const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
 const IS_REVISIT = ["reload", "back_forward"].includes(performance.getEntriesByType("navigation")[0]?.type);
 const FORM_CHANGED = "Your answer wasn’t sent, because the form has changed. Check it, and send it again.";
+const MAX_PLAYED_BYTES = 250 * 1024 * 1024; // On local pages. A longer download would delay the end of the script.
 const PART_BYTES = 150; // The most that a browser adds to each field of a multipart form.
 
 const zoned = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
@@ -252,22 +253,26 @@ function holdLinks(connection) {
 
 // A player loads parts of its file at any time, even after another program has taken the script's port. Its reply could
 // put a page into the browser's cache, or ask for the token as the referrer. So players only get a downloaded copy.
-async function downloadPlayers(connection) {
-  const sources = new Map(Array.from(document.querySelectorAll(".shown-player"), (player) => [player, player.src]));
-  for (const player of sources.keys()) {
-    player.removeAttribute("src");
-    player.load();
-  }
-  for (const [player, source] of sources) {
-    try {
-      const reply = await connection.fetch(source);
-      if (!reply.ok) throw new Error(reply.statusText);
-      player.src = URL.createObjectURL(await reply.blob());
-    } catch {
-      const problem = document.createElement("p");
-      problem.textContent = "This file couldn’t be loaded. Download it instead.";
-      player.replaceWith(problem);
+async function downloadInto(player, connection) {
+  const source = player.src;
+  const giveUp = () => {
+    const problem = document.createElement("p");
+    problem.textContent = "This file can’t be played here.";
+    player.replaceWith(problem);
+  };
+  player.removeAttribute("src");
+  player.load();
+  try {
+    const reply = await connection.fetch(source);
+    const isMedia = /^(audio|video)\//.test(reply.headers.get("content-type"));
+    if (!reply.ok || !isMedia || Number(reply.headers.get("content-length")) > MAX_PLAYED_BYTES) {
+      reply.body.cancel().catch(() => {});
+      return giveUp();
     }
+    player.src = URL.createObjectURL(await reply.blob());
+    return player.addEventListener("error", giveUp);
+  } catch {
+    return giveUp();
   }
 }
 
@@ -429,7 +434,7 @@ if (connection) holdLinks(connection);
 if (connection) watchForRestart(connection);
 // Later, another program may have the script's port.
 if (connection && IS_LOCAL) for (const image of document.images) image.loading = "eager";
-if (IS_LOCAL && live?.dataset.instance) downloadPlayers(connection);
+if (IS_LOCAL && live?.dataset.localPort) for (const player of document.querySelectorAll(".shown-player")) downloadInto(player, connection);
 const form = document.querySelector("form.answer:not(.review-decision)");
 if (form && connection) {
   warnWhenLost(connection, "The app can’t be reached. Has the script ended? What you typed is still here.");
