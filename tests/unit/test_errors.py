@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 
 import pytest
+import rich.markup
 
 from flyteplugins.hitl import errors
 from flyteplugins.hitl._core.types import Channel
@@ -129,3 +130,11 @@ def test_the_app_does_not_reveal_the_store() -> None:
     assert "bucket" not in error.public_detail
     assert "Try again" in error.public_detail
     assert errors.InvalidParameter("Say so.").public_detail == "Say so."
+
+
+@pytest.mark.parametrize(
+    "text", ["[/x]", "[link=https://example.org]a", "[bold LINK https://example.org]a", "[@click]a"]
+)
+def test_a_message_has_no_harmful_markup(text: str) -> None:
+    message = str(errors.InvalidParameter(text))
+    assert rich.markup.render(message).plain == message

@@ -836,4 +836,4 @@ def test_a_reason_is_not_markup_for_the_log_of_a_failed_task(attempt: Attempt) -
         deploy()
 
     assert rich.markup.render(str(caught.value)).plain == str(caught.value)
-    assert (len(str(caught.value)) < 3000, caught.value.reason) == (True, reason)
+    assert (len(str(caught.value)) < 6000, caught.value.reason) == (True, reason)

@@ -32,7 +32,6 @@ _EMOJI = re.compile("[\U0001f300-\U0001faff]")
 
 _CHUNK_CHARACTERS = 10_000
 _MAX_INVISIBLE = 100
-_MAX_ERROR_CHARACTERS = 2000
 
 _MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028-\u202e\u2066-\u2069]")
 
@@ -90,11 +89,11 @@ def clean_line(text: str, limit: int = 0) -> str:
 
 
 def without_markup(text: str) -> str:
-    """Like `clean_line`, for an error that may end a task.
+    """Disables the Rich markup that can do harm. On a laptop, Flyte logs the error of a failed task as markup.
 
-    On a laptop, Flyte logs that error as Rich markup. A tag such as `[/x]` would make it fail, and long text is slow.
+    A closing tag would raise an error, a link can run code in a notebook, and many backslashes take minutes to parse.
     """
-    return re.sub(r"\[(?=[a-z#/@])", "[ ", clean_line(text, _MAX_ERROR_CHARACTERS))
+    return re.sub(r"(?i)\[(?=[/@]|[^][]*link)", "[ ", re.sub(r"(\\{100})\\+", r"\1", text))
 
 
 def _clean_character(character: str) -> str:
@@ -147,6 +146,7 @@ def _clean_record(record: logging.LogRecord) -> bool:
     if isinstance(record.args, tuple):
         record.args = tuple(each if isinstance(each, (int, float)) else clean_line(_text(each)) for each in record.args)
     record.msg = clean(str(record.msg))
+    record.markup = False  # Flyte's handler would read brackets as Rich markup.
     if record.exc_info and record.exc_info[1] is not None:
         record.exc_text = clean("".join(traceback.format_exception(record.exc_info[1])).rstrip())
     return True

@@ -41,7 +41,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, ClassVar
 
-from ._text import clean, truncate, type_of
+from ._text import clean, truncate, type_of, without_markup
 
 if TYPE_CHECKING:
     from ._storage.records import Response
@@ -71,7 +71,7 @@ class HitlError(Exception):
         return self.detail
 
     def __str__(self) -> str:
-        return clean(self.detail)  # Tracebacks go to terminals, and may contain other people's text.
+        return without_markup(clean(self.detail))  # Tracebacks go to terminals, and may contain other people's text.
 
 
 class InvalidParameter(HitlError, ValueError):
@@ -242,7 +242,7 @@ class Declined(HitlError):
     """A call to a tool with `requires_approval` wasn't approved. Pass the message on to the model.
 
     Attributes:
-        reason: The reason that the person or the rule gave. May be empty.
+        reason: The exact reason that the person or the rule gave. May be empty. The message may shorten it.
     """
 
     title = "The call was declined"

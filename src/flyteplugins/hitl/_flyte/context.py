@@ -72,7 +72,7 @@ class Attempt:
     Attributes:
         earlier: The requests of earlier attempts.
         sections: The HTML of each event in the task's report, by request ID.
-        unsent_attachments: The `show=` values of questions that couldn't be asked. Keeps their `id()` unique.
+        unsent_attachments: The `show=` values of failed questions. Kept so that Python doesn't reuse their `id()`.
         seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
         unfinished_calls: The tool calls that a retry can take over, by hash.

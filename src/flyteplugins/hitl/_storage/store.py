@@ -410,7 +410,8 @@ class StoreClock:
             is_wrong = abs(self._difference) > _WRONG_BY  # Then NTP may correct it gradually, without a jump.
             self._tried_at = time.monotonic()
             self._known_until = self._tried_at + (_SYNC_SECONDS if is_wrong else math.inf)
-            self._next_sync = self._tried_at + (0 if is_slow else _RETRY_SECONDS if is_wrong else _SYNC_SECONDS)
+            pause = _RETRY_SECONDS if is_wrong else _SYNC_SECONDS
+            self._next_sync = self._tried_at + (0 if is_slow else pause)
             return
         raise StoreUnavailable(f"The clock of the store {self._store.url} can't be read. Try again in a moment.")
 

@@ -25,7 +25,7 @@ from .._forms.tool_arguments import Parameters, is_edited, strings_in, to_stable
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
-from .._text import clean_line, invisible_characters, without_markup
+from .._text import clean_line, invisible_characters
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError, StoreUnavailable
 from .requests import create_event, validate_key
 from .runtime import current_runtime
@@ -40,6 +40,8 @@ _RERUN_WARNING = (
     "**This may have run already. Run it again?** An identical call was made before, and its outcome is unknown. "
     "Check what it did before you decide.\n\n"
 )
+
+_MAX_REASON_CHARACTERS = 5000  # In an error message, which Flyte formats slowly.
 
 _unused_starts: dict[str, str] = {}
 """The digest of the arguments for each start record whose write was interrupted, by its nonce.
@@ -155,7 +157,7 @@ class ToolCall:
             paths = self._runtime.service.store.paths(self._path(folder).removesuffix(".json"))
             found = {PurePosixPath(path).stem async for path in paths}
             if self._id not in found:  # A gateway's error page looks like an empty listing.
-                raise StoreUnavailable("A listing lacks a record that was just written. Check that the store is up.")
+                raise StoreUnavailable("The store didn't list a record that was just written. Check that it's up.")
             return found
 
         return not await self._retry(call_ids) <= self._attempt.seen_calls
@@ -390,7 +392,7 @@ class ToolCall:
 
     def _declined_error(self, why: str, reason: str) -> Declined:
         what = "may have run already, and wasn't run again" if self._may_have_run else "wasn't run"
-        shown = clean_line(reason) if self._parameters.returns_text else without_markup(reason)
+        shown = clean_line(reason, 0 if self._parameters.returns_text else _MAX_REASON_CHARACTERS)
         return Declined(f"`{self._tool.name}` {what}. {why}" + (f" Reason: {shown}" if reason else ""), reason)
 
     @property
