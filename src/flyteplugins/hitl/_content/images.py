@@ -77,9 +77,9 @@ def _pixels(source: Source) -> tuple[int, int]:
     """Width and height, read from the header without decoding the image."""
     import imagesize
 
-    # The library would need gigabytes for a crafted AVIF file, to find its rotation or to read a long header.
-    is_avif = source.media_type == "image/avif"
     head = source.head(1024 * 1024)  # The library hides read errors, so it only gets the file if this isn't enough.
+    # It would need gigabytes for a crafted AVIF file, to find its rotation or to read a long header.
+    is_avif = head[4:8] == b"ftyp"
     width, height = -1, -1
     with suppress(Exception):  # Damaged files make the library raise anything.
         width, height = imagesize.get(io.BytesIO(head), exif_rotation=not is_avif)
