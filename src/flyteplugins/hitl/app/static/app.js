@@ -269,11 +269,22 @@ async function downloadInto(player, connection) {
       reply.body.cancel().catch(() => {});
       return giveUp();
     }
-    player.src = URL.createObjectURL(await reply.blob());
+    player.src = await addressOf(await reply.blob());
     return player.addEventListener("error", giveUp);
   } catch {
     return giveUp();
   }
+}
+
+function addressOf(blob) {
+  const isWebKitOnLinux = navigator.vendor.startsWith("Apple") && navigator.platform.startsWith("Linux");
+  if (!isWebKitOnLinux) return URL.createObjectURL(blob);
+  // It can't decode a video from a `blob:` address.
+  return new Promise((resolve) => {
+    const reader = new FileReader();
+    reader.addEventListener("loadend", () => resolve(reader.result));
+    reader.readAsDataURL(blob);
+  });
 }
 
 // People keep clicking while the app is slow, and the inbox may open the next question between two clicks. So the next
