@@ -36,6 +36,15 @@ def proxy(s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch) -> Iterator[
         yield proxy
 
 
+async def interrupt_upload(ask: Awaitable[object], proxy: FaultProxy) -> None:
+    """Cancels a question while it stores its attachment."""
+    proxy.fail(matching("PUT", "/attachments/"), Fault.hang(60))
+    asking = asyncio.ensure_future(ask)
+    await until_written(proxy, "/attachments/")
+    asking.cancel()
+    await asyncio.wait([asking])
+
+
 async def interrupt(step: str, proxy: FaultProxy, **options: Any) -> BaseException:
     """Cancels an approval at one of its steps. Returns the error, whose traceback refers to the event."""
     loop = asyncio.get_running_loop()
@@ -177,12 +186,8 @@ async def test_a_changed_question_replaces_one_whose_attachment_was_stored_on_th
     proxy: FaultProxy, tmp_path: Path
 ) -> None:
     ask = partial(hitl.new_event.aio, "deploy", bool, show=hitl.show.Text("The changes."))
-    proxy.fail(matching("PUT", "/attachments/"), Fault.hang(60))
     with entered(task_context(tmp_path)):
-        asking = asyncio.create_task(ask())
-        await until_written(proxy, "/attachments/")
-        asking.cancel()
-        await asyncio.wait([asking])
+        await interrupt_upload(ask(), proxy)
         old = await ask()
 
     with entered(task_context(tmp_path)):
@@ -225,12 +230,8 @@ async def test_a_skipped_question_does_not_replace_one_with_another_attachment(
     proxy: FaultProxy, tmp_path: Path
 ) -> None:
     ask = partial(hitl.new_event.aio, "scan", bool)
-    proxy.fail(matching("PUT", "/attachments/"), Fault.hang(60))
     with entered(task_context(tmp_path)):
-        asking = asyncio.create_task(ask(show="The first."))
-        await until_written(proxy, "/attachments/")
-        asking.cancel()
-        await asyncio.wait([asking])
+        await interrupt_upload(ask(show="The first."), proxy)
         other = await ask(show="The second.")
 
     with entered(task_context(tmp_path)):
