@@ -231,6 +231,7 @@ def pytest_run(folder: Path, source: str, *options: str, path: str = "", ini: st
         encoding="utf-8",
         timeout=120,
     )
+    assert done.returncode != pytest.ExitCode.INTERNAL_ERROR, done.stdout
     return Run(done.returncode, done.stdout + done.stderr, _messages(folder / "junit.xml"))
 
 

@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from pathlib import Path
 from typing import Any
 
 FLYTE = "import flyte, flyte.app"
@@ -99,3 +100,25 @@ def test_pandas_and_polars_support_is_only_loaded_for_data_frames() -> None:
     ours, _ = loaded_by(f"import {PACKAGE}.app, {PACKAGE}._forms.frames")
 
     assert not {"_forms.pandas", "_forms.polars"} & ours
+
+
+PARSING = """
+import ast, gc, inspect, json, urllib.request
+import flyteplugins.hitl as hitl
+
+def wait_for_the_app(phase, info):
+    # Any finalizer can let other threads run in the middle of parsing.
+    gc.callbacks.remove(wait_for_the_app)
+    urllib.request.urlopen(event.form_url).close()
+
+source = inspect.getsource(inspect)
+event = hitl.new_event("review", data_type=bool)
+gc.collect()
+gc.callbacks.append(wait_for_the_app)
+print(json.dumps(type(ast.parse(source)).__name__))
+"""
+
+
+def test_other_threads_can_parse_python_while_the_app_loads(tmp_path: Path) -> None:
+    """Tracebacks and pytest do that. In Python 3.11.2, it fails if two threads parse at once."""
+    assert told(PARSING, FLYTE_HITL_STORE=str(tmp_path)) == "Module"

@@ -179,11 +179,10 @@ class ProgressBody(Access):
     key: str | None = Field(
         default=None, max_length=200, description="Repeat a request with the same key and decisions to retry it safely."
     )
-    decisions: Annotated[list[DecisionBody], Field(fail_fast=True)] = Field(
-        default_factory=list, description="The decisions."
-    )
+    # Not `default_factory=list`, which pydantic inspects with `ast.parse`. See the imports of embedded.py.
+    decisions: Annotated[list[DecisionBody], Field(fail_fast=True)] = Field(default=[], description="The decisions.")
     withdrawn: Annotated[list[int], Field(fail_fast=True)] = Field(
-        default_factory=list, description="The numbers of items whose decisions are withdrawn."
+        default=[], description="The numbers of items whose decisions are withdrawn."
     )
 
 
