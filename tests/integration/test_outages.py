@@ -21,6 +21,7 @@ from matplotlib.figure import Figure
 
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import AppUnavailable, StoreUnavailable
+from tests.support.cli import COMMAND
 from tests.support.flyte_backend import AppService, flyte_backend
 from tests.support.fork_server import run_python
 from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, fault_proxy, matching
@@ -226,6 +227,31 @@ async def test_a_maintenance_page_from_one_of_two_servers_counts_as_an_outage(pr
     proxy.fail(matching("GET", "/responses/"), Fault.status(200, b"Back soon"), times=2)
 
     assert await event.status.aio() == "pending"
+
+
+async def test_a_restart_finds_many_questions_if_one_server_sends_a_maintenance_page(
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "3")
+    with entered(task_context(tmp_path)):
+        earlier = [await hitl.new_event.aio("pay", bool) for _ in range(10)]
+    calls = itertools.count()
+    proxy.fail(
+        lambda *request: matching("GET", "/requests/")(*request) and next(calls) % 5 == 0, MAINTENANCE_PAGE, times=10**6
+    )
+    with entered(task_context(tmp_path)):
+        event = await hitl.new_event.aio("pay", bool)
+
+    assert event.request_id == earlier[0].request_id
+
+
+async def test_a_maintenance_page_is_not_an_empty_list_of_questions(proxy: FaultProxy) -> None:
+    await hitl.new_event.aio("deploy", bool)
+    proxy.fail(matching("GET", ""), MAINTENANCE_PAGE, times=10**6)
+    process = await asyncio.create_subprocess_exec(*COMMAND, "list", stderr=asyncio.subprocess.PIPE)
+    _, errors = await process.communicate()
+
+    assert "Check that its server is running" in " ".join(errors.decode().split())
 
 
 async def test_a_tool_call_is_not_asked_again_if_the_store_says_that_its_result_is_missing(

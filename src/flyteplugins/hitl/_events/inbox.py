@@ -170,6 +170,8 @@ async def open_requests(service: Service, limit: int | None = None, only: InboxF
                     more += 1
                 elif found is not None:
                     requests.append(found)
+    if not requests:
+        await service.store.require_up()  # A gateway's maintenance page looks like an empty listing.
     return OpenRequests(requests=requests, damaged=damaged, more=more)
 
 

@@ -28,6 +28,9 @@ logger = logging.getLogger("flyteplugins.hitl")
 _CHECK_PATH = "checks/create-only.json"
 _PROBE_WRITERS = 4
 
+_TRIES = 5
+"""For replies that obstore doesn't retry. One bad server out of several would otherwise fail every long series."""
+
 _NOT_A_STORE = (
     "this address belongs to something other than an object store: check FLYTE_HITL_STORE and the address of the "
     "store's server, such as AWS_ENDPOINT_URL"
@@ -77,11 +80,8 @@ class SystemClock:
 
 
 async def retry_if_refused(call: Callable[[], Awaitable[T]]) -> T:
-    """Tries a call up to five times if the store refuses it.
-
-    The store doesn't retry errors like 403. If one of its servers returns them, a long series would never be complete.
-    """
-    for _ in range(4):
+    """Tries a call a few times if the store refuses it, such as with status 403."""
+    for _ in range(_TRIES - 1):
         try:
             return await call()
         except StoreUnavailable as error:
@@ -162,19 +162,14 @@ class Store:
         Args:
             shorten: Removes the record's long values. Then the caller doesn't wait for `reserve_memory`.
         """
-        content = await self.backend.get(path)
+        content = await self._get_record(path)
         if len(content or b"") > LARGE_BYTES and kind.holds_answers and shorten is None and memory_limiter.get():
             del content  # Free it while waiting.
             await reserve_memory()
-            content = await self.backend.get(path)
+            content = await self._get_record(path)
         if content is None:
             return None
         shown = self.backend.display_path(path)
-        if self.backend.folder is None and content[:100].lstrip().startswith(b"<"):
-            raise StoreUnavailable(
-                f"The store sent a web page instead of {shown}. Its server is down, or {_NOT_A_STORE}.",
-                math.inf if self._is_checked else REFUSED_SECONDS,
-            )
 
         def parse() -> RecordT:
             record = kind.from_bytes(content, shown)
@@ -195,6 +190,17 @@ class Store:
                 "elsewhere to continue without it."
             )
         return record
+
+    async def _get_record(self, path: str) -> bytes | None:
+        for _ in range(_TRIES):
+            content = await self.backend.get(path)
+            if content is None or self.backend.folder is not None or not content[:100].lstrip().startswith(b"<"):
+                return content
+        shown = self.backend.display_path(path)
+        raise StoreUnavailable(
+            f"The store sent a web page instead of {shown}. Its server is down, or {_NOT_A_STORE}.",
+            math.inf if self._is_checked else REFUSED_SECONDS,
+        )
 
     async def check_damage(self, path: str, content: bytes) -> None:
         """Raises `StoreUnavailable` if invalid content isn't the object, but a gateway's reply."""
