@@ -223,6 +223,44 @@ async def test_tables_and_local_files_are_shown_without_a_temporary_folder(
     assert event.request_id == before.request_id
 
 
+async def test_a_question_is_found_again_on_a_disk_without_inodes(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    before = await hitl.new_event.aio("shown", data_type=int, show="Notes", idempotency_key="same")
+    monkeypatch.setattr(Path, "touch", no_space)
+
+    asking = hitl.new_event.aio("shown", data_type=int, show="Notes", idempotency_key="same")
+
+    assert (await asyncio.wait_for(asking, WAIT_SECONDS)).request_id == before.request_id
+
+
+KILLED = """
+import errno, os, pathlib, signal, unittest.mock
+import flyteplugins.hitl as hitl
+
+real_mkdir = pathlib.Path.mkdir
+
+def mkdir(path, **options):
+    if path.name == "hitl-processes":
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+    real_mkdir(path, **options)
+
+with unittest.mock.patch.object(pathlib.Path, "mkdir", mkdir):
+    hitl.new_event("while_full", data_type=int)
+hitl.new_event("afterward", data_type=int)
+os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+async def test_a_killed_script_is_noticed_although_its_disk_was_full_before(store: Path) -> None:
+    environment = cli_environment(FLYTE_HITL_STORE=str(store))
+    await (await asyncio.create_subprocess_exec(sys.executable, "-c", KILLED, env=environment)).wait()
+
+    process = await asyncio.create_subprocess_exec(*COMMAND, "list", env=environment, stdout=subprocess.PIPE)
+    listing, _ = await process.communicate()
+
+    assert b"while_full" in listing
+    assert b"afterward" not in listing
+
+
 WARNS = """
 import logging, flyteplugins.hitl as hitl
 hitl.new_event("logged", data_type=int)

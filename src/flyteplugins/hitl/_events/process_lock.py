@@ -24,36 +24,42 @@ logger = logging.getLogger("flyteplugins.hitl")
 _LEFTOVER_SECONDS = 30 * 24 * 3600.0
 
 
-@cache
 def process_lock() -> str | None:
     """Locks a file for as long as this process runs.
 
     Returns:
-        The name of the lock, or `None` if files can't be locked here.
+        The name of the lock, or `None` if files can't be locked right now.
     """
-    if os.name != "posix":
-        return None
-    name = secrets.token_hex(16)
     try:
-        path = _path(name)
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        _delete_leftovers(path.parent)
-        # Stays open, because closing it would remove the lock.
-        file = open(os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600), "rb", buffering=0)  # noqa: SIM115
-        os.register_at_fork(after_in_child=file.close)  # The workers of a pool may outlive a killed script.
-        fcntl.flock(file, fcntl.LOCK_EX)
+        return _lock_process() if os.name == "posix" else None
     except (OSError, RuntimeError) as error:  # `Path.home` raises a `RuntimeError`.
-        logger.info("If this process is killed, its questions stay open until their deadlines: %s", error)
+        logger.info("If this process is killed, this question stays open until its deadline: %s", error)
         return None
+
+
+@cache
+def _lock_process() -> str:
+    name = secrets.token_hex(16)
+    path = _path(name)
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    _delete_leftovers(path.parent)
+    # Stays open, because closing it would remove the lock.
+    file = open(os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600), "rb", buffering=0)  # noqa: SIM115
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX)
+    except OSError:
+        file.close()
+        path.unlink()
+        raise
+    os.register_at_fork(after_in_child=file.close)  # The workers of a pool may outlive a killed script.
     return name
 
 
 def delete_process_lock() -> None:
     """Deletes this process's file, if it has one. Call it when all questions are closed."""
-    name = process_lock() if process_lock.cache_info().currsize else None
-    if name is not None:
+    if _lock_process.cache_info().currsize:
         with suppress(OSError):
-            _path(name).unlink()
+            _path(_lock_process()).unlink()
 
 
 def has_process_ended(name: str | None) -> bool:

@@ -126,7 +126,12 @@ class LocalFolder:
             _sync_path(file)
             # After a failed sync, a folder may count as clean. Another name in it gives the disk something to write.
             other_name = _temporary_name(file)
-            other_name.touch(0o600)  # A link would fail if another writer is replacing the file.
+            try:
+                other_name.touch(0o600)  # A link would fail if another writer is replacing the file.
+            except OSError as error:
+                # A full disk must not fail a restarted workflow that only finds what it stored before.
+                if error.errno not in (errno.ENOSPC, errno.EDQUOT) or self.may_be_lost(path):
+                    raise
             try:
                 self._sync_names(file.parent)
             finally:
