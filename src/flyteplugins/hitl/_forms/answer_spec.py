@@ -203,7 +203,7 @@ class PydanticSpec(AnswerSpec[T]):
                 raise
             raise InvalidValue("The question has a limit that can't be applied to this kind of value.") from None
         except OSError as error:  # Pydantic looks up types such as `FilePath` on disk.
-            if error.errno not in (errno.ENAMETOOLONG, errno.EACCES):
+            if error.errno not in (errno.ENAMETOOLONG, errno.EACCES, errno.EISDIR):
                 raise
             raise InvalidValue(f"The workflow can't use a path: {error.strerror}.") from None
         # Pydantic's time zone equals `timezone.utc`, but isn't the same object.

@@ -111,6 +111,8 @@ def _describe_column(series: pd.Series[Any]) -> dict[str, Any]:
 
 
 def _can_be_empty(dtype: Any) -> bool:
+    if isinstance(dtype, pd.ArrowDtype) and "fixed_" in str(dtype):
+        return False  # An empty cell takes as much memory as a full one, so new rows could use up all memory.
     try:
         return bool(pd.Series([None], dtype=dtype).dtype == dtype)
     except (TypeError, ValueError):
