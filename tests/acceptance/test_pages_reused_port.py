@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 
 @contextmanager
-def stranger(port: int, reply: bytes) -> Iterator[list[str]]:
+def stranger(port: int, reply: bytes, *headers: tuple[str, str]) -> Iterator[list[str]]:
     """Runs a server on the app's port that records all requests, and replies to each with success."""
     calls: list[str] = []
 
@@ -32,7 +32,8 @@ def stranger(port: int, reply: bytes) -> Iterator[list[str]]:
             size = int(self.headers.get("content-length") or 0)
             calls.append(f"{self.command} {self.path} {self.headers} {self.rfile.read(size).decode()}")
             self.send_response(200)
-            self.send_header("content-type", "application/json")
+            for header in (("content-type", "application/json"), *headers):
+                self.send_header(*header)
             self.end_headers()
             self.wfile.write(reply)
 
@@ -140,6 +141,30 @@ def test_a_program_that_keeps_the_connection_until_a_restart_gets_no_token(app: 
         expect(accepted(page)).to_be_visible()
     assert not [call for call in calls if question.token in call]
     assert question.wait() == "for the app alone"
+
+
+def test_another_program_cannot_change_later_requests(app: LocalApp, browser: Browser) -> None:
+    """Chromium would keep this reply as a compression dictionary, and send its ID with every request."""
+    headers = [("cache-control", "max-age=86400"), ("use-as-dictionary", 'match="/*", id="planted"')]
+    with browser.new_context() as context:
+        page = context.new_page()
+        page.goto(app.link(app.ask()).url)
+        app.stop()
+        with stranger(app.port, b"{}", *headers) as calls:
+            page.evaluate("connection.recheck()")
+            page.wait_for_timeout(300)  # Chromium stores it in the background.
+            page.goto(f"{app.endpoint}/later")
+    assert [call for call in calls if "/later" in call]
+    assert not [call for call in calls if "dictionary" in call.lower()]
+
+
+def test_the_icon_of_a_page_needs_no_request(app: LocalApp, page: Page) -> None:
+    """Browsers may load it again after the script has ended, and would keep a stranger's redirect in their cache."""
+    app.open(page, app.ask())
+    icon = page.locator("link[rel=icon]")
+
+    assert str(icon.get_attribute("href")).startswith("data:")
+    icon.evaluate("link => Object.assign(new Image(), { src: link.href }).decode()")
 
 
 def test_the_list_of_a_review_waits_for_a_proof(app: LocalApp, browser: Browser) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import json
 import re
@@ -177,6 +178,9 @@ _CONTENTS = {
 
 STATIC_VERSION = hashlib.sha256(b"".join(_CONTENTS[name] for name in sorted(_CONTENTS))).hexdigest()[:12]
 
+
+# Inline, because browsers load a tab's icon again at any time, even after another program has taken the port.
+_environment.globals["icon"] = f"data:image/svg+xml;base64,{base64.b64encode(_CONTENTS['icon.svg']).decode()}"
 
 _PROCESS_VERSION = secrets.token_hex(6)
 

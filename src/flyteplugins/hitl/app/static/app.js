@@ -124,6 +124,19 @@ function emptyFrame() {
   return document.head.appendChild(frame).contentWindow;
 }
 
+// Chromium keeps parts of a reply despite `no-store`, such as a compression dictionary, and uses them for later pages.
+// A credentialless frame has its own storage, but only once it has loaded a document.
+async function isolatedFrame(parent) {
+  const frame = parent.document.createElement("iframe");
+  if (!("credentialless" in frame)) return parent;
+  Object.assign(frame, { credentialless: true, srcdoc: "" });
+  await new Promise((resolve) => {
+    frame.addEventListener("load", resolve);
+    parent.document.body.append(frame);
+  });
+  return frame.contentWindow;
+}
+
 // The connection to the app that sent this page. After that app has stopped, another program may listen on the same
 // port, and it must not get the token. So background checks use a key instead, and the page only sends the token after
 // the app has proved that it's still the same. If that fails for an app on this machine, checks stop until the reader
@@ -136,6 +149,7 @@ class Connection extends EventTarget {
     this.isDirect = IS_LOCAL && location.port === localPort;
     this.credentials = this.isDirect ? "omit" : "same-origin";
     this.sender = IS_LOCAL ? emptyFrame() : window;
+    if (this.isDirect) this.sender = isolatedFrame(this.sender);
     this.address = new URL(state, location.href);
     this.proofKey = proofKey;
     this.isLost = false;
@@ -145,8 +159,8 @@ class Connection extends EventTarget {
   }
 
   // Sends a request that is safe even if another program answers it.
-  fetch(address, signal) {
-    return this.sender.fetch(String(address), {
+  async fetch(address, signal) {
+    return (await this.sender).fetch(String(address), {
       cache: "no-store",
       credentials: this.credentials,
       redirect: this.isDirect ? "error" : "follow",
