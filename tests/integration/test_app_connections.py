@@ -168,7 +168,13 @@ def test_a_connection_is_not_reused_if_a_proxy_may_hold_back_a_body(app: LocalAp
     head = b"POST /nowhere HTTP/1.1\r\nHost: x\r\nExpect: 100-continue, x\r\nContent-Length: 50\r\n\r\n"
     with connected(app.port) as connection:
         connection.sendall(head)
-        assert b"connection: close" in connection.recv(65536)
+        received = connection.recv(65536)
+        with suppress(ConnectionError):
+            connection.sendall(bytes(50) + b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+            while some := connection.recv(65536):
+                received += some
+
+    assert received.count(b"HTTP/1.1 ") == 1
 
 
 def test_a_connection_can_be_reused_right_after_a_download(app: LocalApp) -> None:
