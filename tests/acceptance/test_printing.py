@@ -107,3 +107,46 @@ def test_the_app_logs_nothing_in_a_script(tmp_path: Path) -> None:
     done = run_python(script, environment=clean_environment(tmp_path), folder=tmp_path)
 
     assert (done.returncode, done.stderr) == (0, "")
+
+
+REPEATS_AN_ANSWER = """
+import logging, flyte, flyte.errors
+import flyteplugins.hitl as hitl
+
+env = flyte.TaskEnvironment(name="bank")
+
+@env.task
+async def balance() -> int:
+    event = await hitl.new_event.aio("account", str, on_timeout="[/account]", timeout_seconds=0.1)
+    account = await event.wait.aio()
+    flyte.logger.warning("Looking up %s", account)
+    logging.getLogger("flyte.ai.agents").warning("Calling a tool with %s", account)
+    return {"savings": 1}[account]
+
+@env.task
+async def main() -> str:
+    try:
+        return str(await balance())
+    except flyte.errors.RuntimeUserError as error:
+        return error.code
+
+flyte.init()
+print("Result:", flyte.run(main).outputs()[0])
+"""
+
+
+def test_an_answer_is_not_markup_in_the_log_of_a_local_run(tmp_path: Path) -> None:
+    """Rich would raise an error for this tag. In a notebook, others run JavaScript."""
+    script = tmp_path / "script.py"
+    script.write_text(REPEATS_AN_ANSWER)
+    done = subprocess.run(
+        [sys.executable, script],
+        env=clean_environment(tmp_path),
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        timeout=LIMIT_SECONDS,
+    )
+
+    assert "Result: KeyError" in done.stdout
+    assert "Looking up [/account]" in done.stdout

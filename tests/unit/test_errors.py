@@ -133,7 +133,7 @@ def test_the_app_does_not_reveal_the_store() -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["[/x]", "[link=https://example.org]a", "[bold LINK https://example.org]a", "[@click]a"]
+    "text", ["[/x]", "[link=https://example.org]a", "[bold LINK https://example.org]a", "[@click]a", "[on rgb(,,)]"]
 )
 def test_a_message_has_no_harmful_markup(text: str) -> None:
     message = str(errors.InvalidParameter(text))

@@ -89,11 +89,23 @@ def clean_line(text: str, limit: int = 0) -> str:
 
 
 def without_markup(text: str) -> str:
-    """Disables the Rich markup that can do harm. On a laptop, Flyte logs the error of a failed task as markup.
+    """Disables the Rich markup that can do harm. Flyte's CLI prints the error of a failed run as markup.
 
-    A closing tag would raise an error, a link can run code in a notebook, and many backslashes take minutes to parse.
+    A closing tag or a bad color would raise an error, a link can mislead, and many backslashes take minutes to parse.
     """
-    return re.sub(r"(?i)\[(?=[/@]|[^][]*link)", "[ ", re.sub(r"(\\{100})\\+", r"\1", text))
+    return re.sub(r"(?i)\[(?=[/@]|[^][]*(?:link|rgb))", "[ ", re.sub(r"(\\{100})\\+", r"\1", text))
+
+
+def disable_markup_in_flyte_log() -> None:
+    """On a laptop, Flyte reads its log messages as Rich markup, and any error may repeat text from an answer.
+
+    Crafted text could then crash the run, or run JavaScript in a notebook. `flyte.init` creates new handlers, so call
+    this for each question.
+    """
+    for name in ("flyte", "flyte.user"):
+        for handler in logging.getLogger(name).handlers:
+            if getattr(handler, "markup", False):
+                handler.markup = False  # type: ignore[attr-defined]
 
 
 def _clean_character(character: str) -> str:
