@@ -13,7 +13,8 @@ from flyteplugins.hitl import testing
 from tests.promises.events import SCRIPTS, unique
 from tests.promises.kills import KILLED
 from tests.support.apps import RunningApp
-from tests.support.scripts import Link, RunningScript, running_script
+from tests.support.fork_server import run_python
+from tests.support.scripts import Link, RunningScript, clean_environment, running_script
 
 pytestmark = pytest.mark.slow
 
@@ -51,3 +52,45 @@ def test_five_calls(where: str, kills: int, warnings: int, local_site: RunningAp
     records = [json.loads(path.read_text()) for path in Path(local_site.store).glob("calls/*/*/start.*.json")]
     decided = {each["arguments"]["amount"]: each["decided_by"] for each in records if each["origin"]["run"] == run}
     assert decided == {200: "person", 150: "person", 5: "rule", 500: "remembered"}
+
+
+NESTED = """
+import json, sys, flyte
+import flyteplugins.hitl as hitl
+
+env = flyte.TaskEnvironment(name="releases")
+approved = hitl.requires_approval(when=lambda **_: False)
+
+@env.task
+async def deploy() -> str:
+    return flyte.ctx().action.name
+
+@approved
+async def announce() -> str:
+    return sys.argv[1]
+
+@approved
+async def release(reason: str) -> list[str]:
+    event = await hitl.new_event.aio("confirm", bool, on_timeout=True, timeout_seconds=0.01)
+    await event.wait.aio()
+    return [await deploy(), event.request_id, await announce()]
+
+@env.task
+async def main() -> str:
+    return json.dumps([await release(f"reason {number}") for number in range(int(sys.argv[1]))])
+
+flyte.init()
+print(flyte.with_runcontext(name="release").run(main).outputs()[0])
+"""
+
+
+def test_a_new_call_does_not_get_the_steps_of_a_replayed_one(tmp_path: Path) -> None:
+    """On a cluster, a task with the action name of an earlier one doesn't run, and returns its result."""
+    script = tmp_path / "agent.py"
+    script.write_text(NESTED)
+    for calls in ("1", "2"):
+        done = run_python(script, calls, environment=clean_environment(tmp_path), folder=tmp_path, check=True)
+
+    replayed, new = json.loads(done.stdout.splitlines()[-1])
+    assert (replayed[-1], new[-1]) == ("1", "2")
+    assert not set(replayed) & set(new)

@@ -18,8 +18,8 @@ import tempfile
 import threading
 import weakref
 from collections import Counter
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
@@ -226,6 +226,31 @@ def current_origin(idempotency_key: str | None) -> Origin:
         run=action.run_name or action.name,
         action=action.name,
     )
+
+
+_running_tool_call: contextvars.ContextVar[str | None] = contextvars.ContextVar("running_tool_call", default=None)
+
+
+@contextmanager
+def running_tool_call(tool: str, call_id: str) -> Iterator[None]:
+    """Numbers the tasks, traces, questions and tool calls in the block separately from those of its caller.
+
+    A restart skips a call that has a result. With shared numbers, the next call would get what the skipped one got.
+    """
+    outer = flyte.ctx().group_data if is_in_task() else None
+    label = tool if outer is None else f"{outer.name}/{tool}"
+    token = _running_tool_call.set(call_id)
+    try:
+        with flyte.group(f"{label[-60:]}-{call_id[:10]}"):  # Flyte names actions after their group.
+            yield
+    finally:
+        _running_tool_call.reset(token)
+
+
+def within_tool_call(origin: Origin) -> Origin:
+    """Narrows an origin to the tool call that is running, if there is one."""
+    call_id = _running_tool_call.get()
+    return origin if call_id is None else origin.model_copy(update={"action": f"{origin.action}/{call_id}"})
 
 
 def without_trace(origin: Origin) -> Origin:

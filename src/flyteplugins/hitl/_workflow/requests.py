@@ -317,7 +317,12 @@ def _next_turn(options: Mapping[str, Any]) -> int:
     """Counts the questions with one name. Call it before any `await`, so that a restart counts in the same order."""
     if options["idempotency_key"] is not None:
         return 1
-    return context.current_attempt().count(context.current_origin(None).action, _validate_name(options["name"]))
+    return context.current_attempt().count(_origin(None).action, _validate_name(options["name"]))
+
+
+def _origin(key: str | None) -> Origin:
+    origin = context.current_origin(key)
+    return context.within_tool_call(origin) if key is None else origin
 
 
 async def create_event(
@@ -359,7 +364,7 @@ async def create_event(
         review=review,
     )
     table = answer.table if isinstance(answer, FrameSpec) else None
-    runtime, origin = current_runtime(), origin or context.current_origin(key)
+    runtime, origin = current_runtime(), origin or _origin(key)
     attempt = context.current_attempt()
     retry = partial(runtime.retries.call, goal=f"ask “{clean_line(question.name)}”")
     known_as: tuple[str, ...] = ()

@@ -84,7 +84,7 @@ class ToolCall:
         self._runtime = current_runtime()
         self._retry = partial(self._runtime.retries.call, goal=f"record a call of “{tool.name}”")
         self._scope = validate_key(tool.event_options.get("idempotency_key"))
-        self._origin, self._attempt = context.current_origin(self._scope), context.current_attempt()
+        self._caller, self._attempt = context.current_origin(self._scope), context.current_attempt()
         context.warn_if_task_is_lost(tool.name)
         self._content = self._digest(self._proposed)
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
@@ -93,9 +93,8 @@ class ToolCall:
         except IndexError:
             retried = None
         self._is_retry = retried is not None
-        self._place = retried or context.CallPlace(
-            self._attempt.count(self._origin.action, self._content), self._origin
-        )
+        origin = context.within_tool_call(self._caller)
+        self._place = retried or context.CallPlace(self._attempt.count(origin.action, self._content), origin)
         self._origin = self._place.origin  # The retry of a traced tool is another action.
 
     async def start(self) -> inspect.BoundArguments | None:
@@ -138,7 +137,7 @@ class ToolCall:
         self._bound.arguments.update(self._proposed)
         key = await self._apply(self._tool.key) if self._tool.key else None
         if key is not None:
-            self._origin = context.without_trace(self._origin)
+            self._origin = context.without_trace(self._caller)
         self._id = self._numbered_id if key is None else self._links.call_id(self._digest(self._origin, key))
         self._attempt.seen_calls.add(self._id)
 
@@ -147,8 +146,8 @@ class ToolCall:
 
         Flyte gives the retry of a trace another name, even if it failed before the tool was called.
         """
-        task = context.without_trace(self._origin)
-        if task == self._origin:
+        task = context.without_trace(self._caller)
+        if task in (self._caller, self._origin):
             return False
         folder = f"traced/{self._links.call_id(self._digest(task, self._content))}"
         await self._create(f"{folder}/{self._id}", Record(nonce=new_nonce()))
@@ -185,7 +184,8 @@ class ToolCall:
     def running(self) -> Iterator[None]:
         """Wraps the tool and `finish`. If the caller can't know whether the tool worked, its retry needs a person."""
         try:
-            yield
+            with context.running_tool_call(self._tool.name, self._id):
+                yield
         except (asyncio.CancelledError, KeyboardInterrupt):
             self._attempt.uncertain_calls.add(self._content)
             raise
