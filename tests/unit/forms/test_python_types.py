@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import re
 from collections.abc import Callable
 from dataclasses import InitVar, dataclass
 from datetime import date, datetime, time, timedelta, timezone
@@ -90,6 +91,9 @@ def same(value: Any) -> Any:
         ipaddress.IPv4Network,
         DirectoryPath,
         dict[Annotated[str, AfterValidator(same)], int],
+        # Python 3.12 accepts characters in these that Python 3.11 doesn't know.
+        list[EmailStr],
+        Annotated[str, Field(pattern=re.compile(r"\w"))],
     ],
 )
 def test_the_workflow_validates_what_the_schema_cannot_express(data_type: Any) -> None:
@@ -98,7 +102,7 @@ def test_the_workflow_validates_what_the_schema_cannot_express(data_type: Any) -
 
 @pytest.mark.parametrize(
     "data_type",
-    [WithPrivateAttribute, EmailStr, Annotated[SecretStr, Field(min_length=3, max_length=9)], dict[int, str]],
+    [WithPrivateAttribute, Annotated[SecretStr, Field(min_length=3, max_length=9)], dict[int, str]],
     ids=str,
 )
 def test_the_app_validates_everything_else(data_type: Any) -> None:
