@@ -465,8 +465,8 @@ def test_value_that_is_slow_to_validate_is_rejected(site: Site, data_type: Any, 
     parse_problem(site.send_json(site.ask(data_type), value), 422)
 
 
-def test_text_that_matches_a_python_pattern_is_accepted(site: Site) -> None:
-    assert site.send_json(site.ask(Patterned), {"code": "aaa"}).status_code == 200
+def test_text_that_matches_a_python_pattern_goes_to_the_workflow(site: Site) -> None:
+    assert site.send_json(site.ask(Patterned), {"code": "aaa"}).status_code == 202
 
 
 def test_recursive_type_accepts_a_deep_value(site: Site) -> None:

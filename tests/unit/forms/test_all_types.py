@@ -108,7 +108,7 @@ def test_the_workflow_gets_what_the_app_accepts(name: str, data: st.DataObject) 
     sent = data.draw(st.one_of(near_misses(value), near_misses(value).flatmap(near_misses)))
     accepted = parsed(spec.form().parse_json, sent)
     if not isinstance(accepted, InvalidValue):
-        assert spec.needs_workflow is (name in ("email", "compiled-pattern"))
+        assert spec.needs_workflow is (name == "compiled-pattern")
         assert_workflow_gets(spec, accepted)
 
 

@@ -91,8 +91,7 @@ def same(value: Any) -> Any:
         ipaddress.IPv4Network,
         DirectoryPath,
         dict[Annotated[str, AfterValidator(same)], int],
-        # Python 3.12 accepts characters in these that Python 3.11 doesn't know.
-        list[EmailStr],
+        # Python 3.12 accepts characters here that Python 3.11 doesn't know.
         Annotated[str, Field(pattern=re.compile(r"\w"))],
     ],
 )
@@ -102,7 +101,7 @@ def test_the_workflow_validates_what_the_schema_cannot_express(data_type: Any) -
 
 @pytest.mark.parametrize(
     "data_type",
-    [WithPrivateAttribute, Annotated[SecretStr, Field(min_length=3, max_length=9)], dict[int, str]],
+    [WithPrivateAttribute, EmailStr, Annotated[SecretStr, Field(min_length=3, max_length=9)], dict[int, str]],
     ids=str,
 )
 def test_the_app_validates_everything_else(data_type: Any) -> None:

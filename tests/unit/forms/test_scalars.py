@@ -151,6 +151,11 @@ def test_email_addresses() -> None:
         assert "email address" in AnswerForm(EmailStr).errors(text)[""]
 
 
+def test_email_addresses_only_have_characters_that_every_python_knows() -> None:
+    assert AnswerForm(EmailStr).parse_text("jörg.张@пример.рф") == "jörg.张@пример.рф"
+    assert "emoji" in AnswerForm(EmailStr).errors("ada🫠@example.org")[""]
+
+
 class Account(BaseModel):
     password: SecretStr = SecretStr("hunter2")
 

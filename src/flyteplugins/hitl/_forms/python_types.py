@@ -525,8 +525,7 @@ def _has_hidden_rules(schema: Any, answer: Mapping[str, Any]) -> bool:
         or (schema["type"] == "dict" and not _keys_are_text(schema.get("keys_schema")))
         # Whether a date is in the past depends on when you ask, so the workflow checks it last.
         or bool(schema.get("now_op"))
-        # These depend on Python's Unicode data, and the app may run on another version of Python.
-        or answer.get("format") == "email"
+        # `re` depends on Python's Unicode data, and the app may run on another version of Python.
         or ENGINE in answer
     )
 

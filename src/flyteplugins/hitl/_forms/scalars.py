@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import re
+import unicodedata
 import uuid
 from abc import abstractmethod
 from collections.abc import Callable, Iterator
@@ -340,6 +341,9 @@ class EmailType(FormatType):
         _, address = validate_email(text)
         if address != text:
             validate_email(address)  # The workflow reads this one.
+        # The workflow may run on an older Python, which rejects characters that it doesn't know. IDNA uses Unicode 3.2.
+        if any(unicodedata.ucd_3_2_0.category(each) == "Cn" for each in address):
+            raise InvalidValue("Email addresses can't contain emoji or other recent additions to Unicode.")
         check_text(self.node, address)
         return address
 
