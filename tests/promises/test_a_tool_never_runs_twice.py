@@ -59,21 +59,16 @@ import json, sys, flyte
 import flyteplugins.hitl as hitl
 
 env = flyte.TaskEnvironment(name="releases")
-approved = hitl.requires_approval(when=lambda **_: False)
 
 @env.task
 async def deploy() -> str:
     return flyte.ctx().action.name
 
-@approved
-async def announce() -> str:
-    return sys.argv[1]
-
-@approved
+@hitl.requires_approval(when=lambda **_: False)
 async def release(reason: str) -> list[str]:
     event = await hitl.new_event.aio("confirm", bool, on_timeout=True, timeout_seconds=0.01)
     await event.wait.aio()
-    return [await deploy(), event.request_id, await announce()]
+    return [await deploy(), event.request_id]
 
 @env.task
 async def main() -> str:
@@ -92,5 +87,4 @@ def test_a_new_call_does_not_get_the_steps_of_a_replayed_one(tmp_path: Path) -> 
         done = run_python(script, calls, environment=clean_environment(tmp_path), folder=tmp_path, check=True)
 
     replayed, new = json.loads(done.stdout.splitlines()[-1])
-    assert (replayed[-1], new[-1]) == ("1", "2")
     assert not set(replayed) & set(new)

@@ -784,6 +784,55 @@ def test_a_restart_does_not_repeat_a_retry_in_another_trace(replayed: list[str],
     assert bank.paid == [50]
 
 
+def delegating(bank: Bank) -> Callable[[str], str]:
+    """A tool that needs no person, and calls the bank's."""
+
+    @hitl.requires_approval(when=lambda request: False)
+    def handle(request: str) -> str:
+        with suppress(ConnectionError):
+            return bank.refund("A", 50)
+        return "Failed"
+
+    return handle
+
+
+@pytest.mark.parametrize("requests", [["reworded"], ["first", "second"]])
+def test_a_call_inside_a_new_tool_call_needs_a_person_after_a_restart(requests: list[str], attempt: Attempt) -> None:
+    bank = Bank(when=lambda **_: False)
+    handle = delegating(bank)
+    with answers({"refund": True}) as asked:
+        for requests_of_attempt in (["first"], requests):
+            with attempt():
+                results = [handle(request) for request in requests_of_attempt]
+    assert results[-1] == "Refund 2"
+    assert [AGAIN in each.prompt for each in asked] == [True]
+
+
+def test_a_restart_does_not_repeat_a_retry_outside_of_the_tool_that_failed(attempt: Attempt) -> None:
+    bank = Bank(when=failing_rule([ConnectionError()], needs_person=False))
+    handle = delegating(bank)
+    with answers({}):
+        for _ in range(2):
+            with attempt():
+                assert (handle("first"), bank.refund("A", 50)) == ("Failed", "Refund 1")
+
+
+def test_a_tool_has_the_same_group_in_every_run(attempt: Attempt) -> None:
+    """Flyte recovers a run by the names of its actions, which depend on their group."""
+
+    @hitl.requires_approval(when=lambda: False)
+    def group() -> str:
+        return getattr(flyte.ctx().group_data, "name", "")
+
+    groups = []
+    with answers({}):
+        for run in ("first", "second"):
+            with attempt(run_name=run):
+                groups.append((group(), group()))
+    assert groups[0] == groups[1]
+    assert groups[0][0] != groups[0][1]
+
+
 @pytest.mark.asyncio
 @pytest.mark.parametrize("is_finished", [False, True])
 async def test_a_tool_that_timed_out_while_it_ran_needs_a_person(is_finished: bool, attempt: Attempt) -> None:

@@ -75,7 +75,7 @@ class Attempt:
         unsent_attachments: The `show=` values of failed questions. Kept so that Python doesn't reuse their `id()`.
         seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
-        unfinished_calls: The tool calls that a retry can take over, by hash.
+        unfinished_calls: The tool calls that a retry can take over, by enclosing call and hash.
         nonce: Identifies the records that this attempt wrote.
     """
 
@@ -84,7 +84,7 @@ class Attempt:
     unsent_attachments: list[object] = field(default_factory=list)
     seen_calls: set[str] = field(default_factory=set)
     uncertain_calls: set[str] = field(default_factory=set)
-    unfinished_calls: dict[str, list[CallPlace]] = field(default_factory=dict)
+    unfinished_calls: dict[tuple[str, str], list[CallPlace]] = field(default_factory=dict)
     nonce: str = field(default_factory=new_nonce)
     is_report_outdated: bool = False
     is_saving_report: bool = False
@@ -228,29 +228,34 @@ def current_origin(idempotency_key: str | None) -> Origin:
     )
 
 
-_running_tool_call: contextvars.ContextVar[str | None] = contextvars.ContextVar("running_tool_call", default=None)
+enclosing_call: contextvars.ContextVar[str] = contextvars.ContextVar("enclosing_call", default="")
+"""The label of the tool call that is running, if there is one."""
 
 
 @contextmanager
-def running_tool_call(tool: str, call_id: str) -> Iterator[None]:
+def running_tool_call(tool: str, label: str) -> Iterator[None]:
     """Numbers the tasks, traces, questions and tool calls in the block separately from those of its caller.
 
     A restart skips a call that has a result. With shared numbers, the next call would get what the skipped one got.
+
+    Args:
+        label: Tells the call apart from others in its action. It must be the same in every run, because Flyte names
+            actions after their group, and recovers a run by those names.
     """
     outer = flyte.ctx().group_data if is_in_task() else None
-    label = tool if outer is None else f"{outer.name}/{tool}"
-    token = _running_tool_call.set(call_id)
+    group = tool if outer is None else f"{outer.name}/{tool}"
+    token = enclosing_call.set(label)
     try:
-        with flyte.group(f"{label[-60:]}-{call_id[:10]}"):  # Flyte names actions after their group.
+        with flyte.group(f"{group[-60:]}-{label}"):
             yield
     finally:
-        _running_tool_call.reset(token)
+        enclosing_call.reset(token)
 
 
 def within_tool_call(origin: Origin) -> Origin:
     """Narrows an origin to the tool call that is running, if there is one."""
-    call_id = _running_tool_call.get()
-    return origin if call_id is None else origin.model_copy(update={"action": f"{origin.action}/{call_id}"})
+    label = enclosing_call.get()
+    return origin.model_copy(update={"action": f"{origin.action}/{label}"}) if label else origin
 
 
 def without_trace(origin: Origin) -> Origin:

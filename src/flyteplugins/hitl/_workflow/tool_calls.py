@@ -25,7 +25,7 @@ from .._forms.tool_arguments import Parameters, is_edited, strings_in, to_stable
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
-from .._text import clean_line, invisible_characters
+from .._text import clean_line, disable_markup_in_flyte_log, invisible_characters
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError, StoreUnavailable
 from .requests import create_event, validate_key
 from .runtime import current_runtime
@@ -86,10 +86,11 @@ class ToolCall:
         self._scope = validate_key(tool.event_options.get("idempotency_key"))
         self._caller, self._attempt = context.current_origin(self._scope), context.current_attempt()
         context.warn_if_task_is_lost(tool.name)
-        self._content = self._digest(self._proposed)
+        disable_markup_in_flyte_log()  # Even a recorded result may contain a person's text.
+        self._content, self._enclosing = self._digest(self._proposed), context.enclosing_call.get()
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
         try:  # Another thread could take the last one after a check.
-            retried = self._attempt.unfinished_calls.get(self._content, []).pop()
+            retried = self._attempt.unfinished_calls.get((self._enclosing, self._content), []).pop()
         except IndexError:
             retried = None
         self._is_retry = retried is not None
@@ -140,14 +141,17 @@ class ToolCall:
             self._origin = context.without_trace(self._caller)
         self._id = self._numbered_id if key is None else self._links.call_id(self._digest(self._origin, key))
         self._attempt.seen_calls.add(self._id)
+        identity = (self._content, self._place.number) if key is None else key
+        self._label = self._links.call_id(self._digest(self._enclosing, identity))[:10]
 
-    async def _may_repeat_another_trace(self) -> bool:
-        """Whether an earlier attempt made an identical call in a trace that this attempt hasn't reached.
+    async def _may_repeat_a_nested_call(self) -> bool:
+        """Whether an earlier attempt made an identical call in a trace or a tool that this attempt hasn't reached.
 
-        Flyte gives the retry of a trace another name, even if it failed before the tool was called.
+        Flyte gives the retry of a trace another name, even if it failed before the tool was called. And a restarted
+        model may reword the call to an enclosing tool.
         """
         task = context.without_trace(self._caller)
-        if task in (self._caller, self._origin):
+        if task == self._origin:
             return False
         folder = f"traced/{self._links.call_id(self._digest(task, self._content))}"
         await self._create(f"{folder}/{self._id}", Record(nonce=new_nonce()))
@@ -162,7 +166,7 @@ class ToolCall:
         return not await self._retry(call_ids) <= self._attempt.seen_calls
 
     async def _leave_number(self, error: BaseException) -> None:
-        unfinished = self._attempt.unfinished_calls.setdefault(self._content, [])
+        unfinished = self._attempt.unfinished_calls.setdefault((self._enclosing, self._content), [])
         bisect.insort(unfinished, self._place, key=lambda place: -place.number)  # The lowest number goes first.
         # After a cancellation or a store error, there is no time to write this, so the retry does it.
         if isinstance(error, Exception) and not isinstance(error, StoreError):
@@ -184,7 +188,7 @@ class ToolCall:
     def running(self) -> Iterator[None]:
         """Wraps the tool and `finish`. If the caller can't know whether the tool worked, its retry needs a person."""
         try:
-            with context.running_tool_call(self._tool.name, self._id):
+            with context.running_tool_call(self._tool.name, self._label):
                 yield
         except (asyncio.CancelledError, KeyboardInterrupt):
             self._attempt.uncertain_calls.add(self._content)
@@ -243,7 +247,7 @@ class ToolCall:
         return False
 
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
-        if await self._may_repeat_another_trace():
+        if await self._may_repeat_a_nested_call():
             self._attempt.uncertain_calls.add(self._content)
         # A question must keep its text after a restart, with or without the warning, or its answer would be lost.
         if self._content in self._attempt.uncertain_calls and not await self._has("asked"):
