@@ -93,14 +93,14 @@ def without_markup(text: str) -> str:
 
     A closing tag or a bad color would raise an error, a link can mislead, and many backslashes take minutes to parse.
     """
-    return re.sub(r"(?i)\[(?=[/@]|[^][]*(?:link|rgb))", "[ ", re.sub(r"(\\{100})\\+", r"\1", text))
+    return re.sub(r"(?i)\[(?=[/@]|[^][]*(?:link|rgb\())", "[ ", re.sub(r"(\\{100})\\+", r"\1", text))
 
 
 def disable_markup_in_flyte_log() -> None:
-    """On a laptop, Flyte reads its log messages as Rich markup, and any error may repeat text from an answer.
+    """Stops Flyte from reading its log messages as Rich markup, which it does on a laptop.
 
-    Crafted text could then crash the run, or run JavaScript in a notebook. `flyte.init` creates new handlers, so call
-    this for each question.
+    Any error may repeat text from an answer. Crafted text could crash the run, or run JavaScript in a notebook.
+    `flyte.init` creates new handlers, so call this for each question.
     """
     for name in ("flyte", "flyte.user"):
         for handler in logging.getLogger(name).handlers:

@@ -5,6 +5,7 @@ Emptied cells become `NaN`, `NaT`, `NA` or `None`, depending on the column type.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from datetime import date
 from typing import Any, cast
@@ -111,7 +112,7 @@ def _describe_column(series: pd.Series[Any]) -> dict[str, Any]:
 
 
 def _can_be_empty(dtype: Any) -> bool:
-    if isinstance(dtype, pd.ArrowDtype) and "fixed_" in str(dtype):
+    if isinstance(dtype, pd.ArrowDtype) and re.search(r"fixed_(size_list|shape_tensor)", str(dtype)):
         return False  # An empty cell takes as much memory as a full one, so new rows could use up all memory.
     try:
         return bool(pd.Series([None], dtype=dtype).dtype == dtype)

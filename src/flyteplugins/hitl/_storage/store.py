@@ -29,7 +29,7 @@ _CHECK_PATH = "checks/create-only.json"
 _PROBE_WRITERS = 4
 
 _TRIES = 5
-"""For replies that obstore doesn't retry. One bad server out of several would otherwise fail every long series."""
+"""Attempts for replies that obstore doesn't retry, such as a 403 or a web page from one bad server."""
 
 _NOT_A_STORE = (
     "this address belongs to something other than an object store: check FLYTE_HITL_STORE and the address of the "

@@ -18,7 +18,7 @@ from functools import partial
 from urllib.parse import urlencode
 
 # The app's thread must not call `ast.parse`. In early releases of Python 3.11, two threads that do so break each other
-# (https://github.com/python/cpython/issues/106905). This module loads anyio, which parses its own source.
+# (https://github.com/python/cpython/issues/106905). This import loads anyio, which parses its own source.
 import starlette.requests  # noqa: F401
 
 from .._core.concurrency import background, in_daemon_thread, in_thread, wait_for_event
