@@ -817,6 +817,38 @@ def test_a_restart_does_not_repeat_a_retry_outside_of_the_tool_that_failed(attem
                 assert (handle("first"), bank.refund("A", 50)) == ("Failed", "Refund 1")
 
 
+def test_the_rule_of_each_call_has_its_own_group(attempt: Attempt) -> None:
+    """Otherwise, a task that it calls after a restart would return what it returned for a call that was skipped."""
+    groups: list[object] = []
+
+    def when(**_: object) -> bool:
+        groups.append(flyte.ctx().group_data)
+        return False
+
+    bank = Bank(when=when)
+    with answers({}):
+        for amounts in ([60], [60, 70]):
+            with attempt():
+                for amount in amounts:
+                    bank.refund("A", amount)
+    first, second = groups
+    assert first != second
+
+
+def test_a_question_inside_a_validator_belongs_to_its_answer(attempt: Attempt) -> None:
+    seconded: list[bool] = []
+
+    def validate(_: int) -> None:
+        seconded.append(hitl.approve("Is that right?", name="second").approved)
+
+    with answers({"amount": 5, "second": in_turn(True, False)}):
+        for count in (1, 2):
+            with attempt():
+                for _ in range(count):
+                    hitl.new_event("amount", int, validate=validate).wait()
+    assert seconded == [True, False]
+
+
 def test_a_tool_has_the_same_group_in_every_run(attempt: Attempt) -> None:
     """Flyte recovers a run by the names of its actions, which depend on their group."""
 

@@ -75,7 +75,7 @@ class Attempt:
         unsent_attachments: The `show=` values of failed questions. Kept so that Python doesn't reuse their `id()`.
         seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
-        unfinished_calls: The tool calls that a retry can take over, by enclosing call and hash.
+        unfinished_calls: The tool calls that a retry can take over, by enclosing block and hash.
         nonce: Identifies the records that this attempt wrote.
     """
 
@@ -228,33 +228,35 @@ def current_origin(idempotency_key: str | None) -> Origin:
     )
 
 
-enclosing_call: contextvars.ContextVar[str] = contextvars.ContextVar("enclosing_call", default="")
-"""The label of the tool call that is running, if there is one."""
+enclosing_block: contextvars.ContextVar[str] = contextvars.ContextVar("enclosing_block", default="")
+"""The label of the `skippable_block` that is running, if there is one."""
 
 
 @contextmanager
-def running_tool_call(tool: str, label: str) -> Iterator[None]:
+def skippable_block(name: str, label: str) -> Iterator[None]:
     """Numbers the tasks, traces, questions and tool calls in the block separately from those of its caller.
 
-    A restart skips a call that has a result. With shared numbers, the next call would get what the skipped one got.
+    A restart skips the author's code if its result is recorded, such as a tool or `validate=`. With shared numbers,
+    the next identical step would get what a skipped one got.
 
     Args:
-        label: Tells the call apart from others in its action. It must be the same in every run, because Flyte names
-            actions after their group, and recovers a run by those names.
+        name: Names the block's group in Flyte's UI.
+        label: Tells the block apart from others in its action. Flyte names actions after their group, so it can only
+            recover them in another run if the label is the same there.
     """
     outer = flyte.ctx().group_data if is_in_task() else None
-    group = tool if outer is None else f"{outer.name}/{tool}"
-    token = enclosing_call.set(label)
+    group = name if outer is None else f"{outer.name}/{name}"
+    token = enclosing_block.set(label)
     try:
         with flyte.group(f"{group[-60:]}-{label}"):
             yield
     finally:
-        enclosing_call.reset(token)
+        enclosing_block.reset(token)
 
 
-def within_tool_call(origin: Origin) -> Origin:
-    """Narrows an origin to the tool call that is running, if there is one."""
-    label = enclosing_call.get()
+def within_block(origin: Origin) -> Origin:
+    """Narrows an origin to the `skippable_block` that is running, if there is one."""
+    label = enclosing_block.get()
     return origin.model_copy(update={"action": f"{origin.action}/{label}"}) if label else origin
 
 

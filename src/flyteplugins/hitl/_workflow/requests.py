@@ -6,6 +6,7 @@ Loaded with the first question, because it imports almost everything else.
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import inspect
 import json
 import logging
@@ -167,7 +168,7 @@ class WaitableRequest(Generic[T]):
             return invalid_answer(error.problems).errors
         decided = {str(number) for number, each in enumerate(decisions) if each is not None}
         found: list[FieldError] = []
-        while self.validate is not None and (errors := await run_validator(self.validate, list(decisions))):
+        while errors := await self._run_validator(list(decisions), response):
             found += errors
             invalid = _invalid_items(errors) & decided
             decided -= invalid
@@ -205,7 +206,14 @@ class WaitableRequest(Generic[T]):
             value = await self._value(response)
         except InvalidValue as error:
             return limit_errors(invalid_answer(error.problems).errors)
-        return () if self.validate is None else await run_validator(self.validate, value)
+        return await self._run_validator(value, response)
+
+    async def _run_validator(self, value: object, response: Response) -> Sequence[FieldError]:
+        if self.validate is None:
+            return ()
+        label = hashlib.sha256(f"{self.request.request_id} {response.nonce}".encode()).hexdigest()[:10]
+        with context.skippable_block("validate", label):
+            return await run_validator(self.validate, value)
 
     async def _stored_value(self, response: Response) -> T:
         try:
@@ -322,7 +330,7 @@ def _next_turn(options: Mapping[str, Any]) -> int:
 
 def _origin(key: str | None) -> Origin:
     origin = context.current_origin(key)
-    return context.within_tool_call(origin) if key is None else origin
+    return context.within_block(origin) if key is None else origin
 
 
 async def create_event(
@@ -448,7 +456,8 @@ async def create_event(
     if response is None and runtime.notifier is not None:
         runtime.notifier.notify(link, addresses, reminder)
         if callback is not None:
-            runtime.notifier.call(callback, event, request)
+            with context.skippable_block("on_asked", request.request_id[-10:]):
+                runtime.notifier.call(callback, event, request)
     return event
 
 

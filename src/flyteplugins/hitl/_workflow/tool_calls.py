@@ -76,6 +76,7 @@ class ToolCall:
         self._tool = tool
         self._may_have_run = False
         self._was_asked = False
+        self._label = "key"  # Until the key is known.
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
         self._bound = self._parameters.signature.bind(*args, **kwargs)
@@ -87,14 +88,14 @@ class ToolCall:
         self._caller, self._attempt = context.current_origin(self._scope), context.current_attempt()
         context.warn_if_task_is_lost(tool.name)
         disable_markup_in_flyte_log()  # Even a recorded result may contain a person's text.
-        self._content, self._enclosing = self._digest(self._proposed), context.enclosing_call.get()
+        self._content, self._enclosing = self._digest(self._proposed), context.enclosing_block.get()
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
         try:  # Another thread could take the last one after a check.
             retried = self._attempt.unfinished_calls.get((self._enclosing, self._content), []).pop()
         except IndexError:
             retried = None
         self._is_retry = retried is not None
-        origin = context.within_tool_call(self._caller)
+        origin = context.within_block(self._caller)
         self._place = retried or context.CallPlace(self._attempt.count(origin.action, self._content), origin)
         self._origin = self._place.origin  # The retry of a traced tool is another action.
 
@@ -188,7 +189,7 @@ class ToolCall:
     def running(self) -> Iterator[None]:
         """Wraps the tool and `finish`. If the caller can't know whether the tool worked, its retry needs a person."""
         try:
-            with context.running_tool_call(self._tool.name, self._label):
+            with context.skippable_block(self._tool.name, self._label):
                 yield
         except (asyncio.CancelledError, KeyboardInterrupt):
             self._attempt.uncertain_calls.add(self._content)
@@ -406,8 +407,9 @@ class ToolCall:
 
     async def _apply(self, function: Callable[..., object], edits: Mapping[str, Any] | None = None) -> Any:
         """Calls one of the author's callbacks with the arguments. It may block, so it can't run on this loop."""
-        result = await in_daemon_thread(partial(function, **{**self._bound.arguments, **(edits or {})}))
-        return await result if inspect.isawaitable(result) else result
+        with context.skippable_block(self._tool.name, f"{self._label}-check"):
+            result = await in_daemon_thread(partial(function, **{**self._bound.arguments, **(edits or {})}))
+            return await result if inspect.isawaitable(result) else result
 
     def _digest(self, *parts: object) -> str:
         """Hashes something about this tool. It may contain secrets, so only store its `call_id`."""
