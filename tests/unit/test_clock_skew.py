@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from flyteplugins.hitl import Channel
+from flyteplugins.hitl._core.concurrency import background
 from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.inbox import deliveries_of
 from flyteplugins.hitl._events.links import FormLink
@@ -161,6 +162,18 @@ async def test_a_restarted_task_measures_the_clock_of_a_slow_store(
     waiter = Waiter(machine(local_store, minutes=-5), upkeep=lambda requests: asyncio.sleep(0))
 
     assert (await asyncio.wait_for(waiter.outcome(request, 600), 30)).status == "timed_out"
+
+
+async def test_many_questions_do_not_all_measure_the_clock(s3_server: RunningStore, proxy: FaultProxy) -> None:
+    """On a slow store, they would expire before their links are printed."""
+    clock = StoreClock(Store.at(s3_server.fresh()))
+
+    async def sync_all() -> None:
+        await asyncio.gather(*(clock.sync(is_required=True) for _ in range(200)))
+
+    await asyncio.wrap_future(background.submit(sync_all))
+
+    assert sum(method == "PUT" for method, _ in proxy.requests) < 100
 
 
 async def test_a_wrong_clock_is_measured_more_often(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:

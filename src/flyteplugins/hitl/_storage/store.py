@@ -385,6 +385,8 @@ class StoreClock:
         self._next_sync = time.monotonic() + _RETRY_SECONDS
         try:
             async with store_slot():
+                if must_measure and time.monotonic() <= self._known_until:
+                    return  # Another caller has measured it in the meantime.
                 await (self._measure() if must_measure else with_timeout(_MEASURE_SECONDS, self._measure()))
         except (StoreUnavailable, asyncio.TimeoutError) as error:
             if must_measure:
