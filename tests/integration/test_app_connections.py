@@ -164,6 +164,10 @@ def test_an_upload_that_offers_an_upgrade_is_not_stored_empty(app: LocalApp) -> 
     assert b"can't have an Upgrade header" in reply_to(app, head.encode())
 
 
+def test_a_planted_compression_dictionary_does_not_lock_a_browser_out(app: LocalApp) -> None:
+    assert httpx.get(app.link(app.ask()).url, headers={"Dictionary-ID": f'"{";" * 1000}"'}).status_code == 200
+
+
 def test_a_connection_is_not_reused_if_a_proxy_may_hold_back_a_body(app: LocalApp) -> None:
     head = b"POST /nowhere HTTP/1.1\r\nHost: x\r\nExpect: 100-continue, x\r\nContent-Length: 50\r\n\r\n"
     with connected(app.port) as connection:

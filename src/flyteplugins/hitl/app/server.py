@@ -117,7 +117,9 @@ class Connection(HttpToolsProtocol):
             raise ValueError("the address is too long")
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        self._count(len(name) + len(value), 1 + value.count(b";") + value.count(b"\\") / _ESCAPES_PER_PART)
+        # Another program on this port can make a browser send any Dictionary-ID, and the app never parses it.
+        parsed = b"" if name.lower() == b"dictionary-id" else value
+        self._count(len(name) + len(value), 1 + parsed.count(b";") + parsed.count(b"\\") / _ESCAPES_PER_PART)
         # Not trailers. A proxy may pass them on, although it removes a client's own identity header.
         cycle: RequestResponseCycle | None = self.cycle
         if cycle is None or cycle.scope is not self.scope:
