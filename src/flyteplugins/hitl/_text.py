@@ -79,7 +79,10 @@ def clean(text: str) -> str:
 
     Replaces characters that move the cursor, set the title, hide text or reverse its direction.
     """
-    return "".join(map(_clean_character, text.replace("\r\n", "\n")))
+    text = text.replace("\r\n", "\n")
+    # In parts, because a list of all characters can take hundreds of megabytes.
+    parts = (text[start : start + _CHUNK_CHARACTERS] for start in range(0, len(text), _CHUNK_CHARACTERS))
+    return "".join("".join(map(_clean_character, part)) for part in parts)
 
 
 def clean_line(text: str, limit: int = 0) -> str:

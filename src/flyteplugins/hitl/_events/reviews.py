@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -498,6 +499,7 @@ class Progress:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._cache: OrderedDict[str, ReviewState] = OrderedDict()
+        self._caching = threading.Lock()  # A script and its app share this from two threads.
 
     async def review_state(self, request_id: str) -> ReviewState:
         if self._cache.get(request_id, ReviewState()).size > LARGE_BYTES:
@@ -566,11 +568,12 @@ class Progress:
         return ReviewState() if snapshot is None else await in_thread(ReviewState.from_snapshot, snapshot)
 
     def _cache_state(self, request_id: str, state: ReviewState) -> None:
-        # Concurrent calls may finish in any order.
-        self._cache[request_id] = state = max(state, self._cache.pop(request_id, state), key=attrgetter("number"))
-        cached = self._cache.values()
-        while len(cached) > _CACHED_LOGS or sum(each.size for each in cached) > state.size + _CACHED_BYTES:
-            self._cache.popitem(last=False)
+        with self._caching:
+            # Concurrent calls may finish in any order.
+            self._cache[request_id] = state = max(state, self._cache.pop(request_id, state), key=attrgetter("number"))
+            cached = self._cache.values()
+            while len(cached) > _CACHED_LOGS or sum(each.size for each in cached) > state.size + _CACHED_BYTES:
+                self._cache.popitem(last=False)
 
 
 def _batch_path(request_id: str, number: int) -> str:
