@@ -94,6 +94,8 @@ def test_replaced_question_links_to_the_new_one_behind_a_path_prefix(site: Site)
 
 def assert_all_load(client: httpx.Client, base: str, address: str) -> None:
     for target in parse_page(client.get(address)).addresses():
+        if target.startswith("data:image/"):
+            continue  # The icon.
         absolute = urljoin(address, target)
         assert absolute.startswith(f"{base}/"), absolute
         assert client.get(absolute, follow_redirects=True).status_code == 200, absolute
