@@ -152,8 +152,8 @@ def test_email_addresses() -> None:
 
 
 def test_email_addresses_only_have_characters_that_every_python_knows() -> None:
-    assert AnswerForm(EmailStr).parse_text("jörg.张@пример.рф") == "jörg.张@пример.рф"
-    assert "emoji" in AnswerForm(EmailStr).errors("ada🫠@example.org")[""]
+    assert AnswerForm(EmailStr).parse_text("jörg.张.അവൻ@пример.рф") == "jörg.张.അവൻ@пример.рф"
+    assert "isn't supported" in AnswerForm(EmailStr).errors("ada🫠@example.org")[""]
 
 
 class Account(BaseModel):

@@ -128,7 +128,7 @@ def parse_timestamp(text: str, unit: str, zone: str | None) -> int:
     if zone not in (None, "UTC") and moment < _EARLIEST_IN_ZONE:
         raise InvalidValue("The column only holds times from 1678 on.")
     try:
-        # Assume that a zone that this machine doesn't know is 23 hours ahead.
+        # Treat an unknown zone as 23 hours ahead.
         moment.astimezone(timezone.utc).astimezone(find_zone(zone or "UTC") or timezone(timedelta(hours=23)))
     except OverflowError:
         raise InvalidValue("The year must be from 1 to 9999, both in UTC and in the column's time zone.") from None

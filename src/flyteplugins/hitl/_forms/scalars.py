@@ -325,6 +325,10 @@ class UrlType(FormatType):
         return str(address)
 
 
+_UNCHANGED_BLOCKS = re.compile("[\u0900-\u0bff\u0d00-\u0dff\u1000-\u16ff\u1e00-\u1fff]")
+"""Scripts that have grown since Unicode 3.2, such as Malayalam and Burmese, but not between Python 3.10 and 3.13."""
+
+
 class EmailType(FormatType):
     """Email addresses, validated by pydantic."""
 
@@ -341,9 +345,10 @@ class EmailType(FormatType):
         _, address = validate_email(text)
         if address != text:
             validate_email(address)  # The workflow reads this one.
-        # The workflow may run on an older Python, which rejects characters that it doesn't know. IDNA uses Unicode 3.2.
-        if any(unicodedata.ucd_3_2_0.category(each) == "Cn" for each in address):
-            raise InvalidValue("Email addresses can't contain emoji or other recent additions to Unicode.")
+        # The workflow may run on an older Python, which rejects characters that it doesn't know.
+        for character in _UNCHANGED_BLOCKS.sub("", address):
+            if unicodedata.ucd_3_2_0.category(character) == "Cn":
+                raise InvalidValue(f"The address contains a character that isn't supported: {quoted(character)}.")
         check_text(self.node, address)
         return address
 
