@@ -19,7 +19,7 @@ from tests.support.scripts import Link, RunningScript, clean_environment, runnin
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize(("where", "kills", "warnings"), [("between", 13, 0), ("inside", 6, 4)])
+@pytest.mark.parametrize(("where", "kills", "warnings"), [("between", 18, 0), ("inside", 6, 4)])
 def test_five_calls(where: str, kills: int, warnings: int, local_site: RunningApp, tmp_path: Path) -> None:
     replies = [testing.approved(remember=True), testing.edited(amount=150), testing.declined("Fraud.")]
     answered: list[Link] = []

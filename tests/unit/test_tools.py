@@ -808,6 +808,18 @@ def test_a_call_inside_a_new_tool_call_needs_a_person_after_a_restart(requests: 
     assert [AGAIN in each.prompt for each in asked] == [True]
 
 
+@pytest.mark.parametrize("is_nested_first", [False, True])
+def test_a_call_that_moves_into_or_out_of_a_tool_needs_a_person(is_nested_first: bool, attempt: Attempt) -> None:
+    bank = Bank(when=lambda **_: False)
+    handle = delegating(bank)
+    with answers({"refund": False}):
+        for is_nested in (is_nested_first, not is_nested_first):
+            with attempt():
+                result = handle("first") if is_nested else bank.refund("A", 50)
+    assert bank.paid == [50]
+    assert "may have run already" in result
+
+
 def test_a_restart_does_not_repeat_a_retry_outside_of_the_tool_that_failed(attempt: Attempt) -> None:
     bank = Bank(when=failing_rule([ConnectionError()], needs_person=False))
     handle = delegating(bank)

@@ -236,13 +236,13 @@ enclosing_block: contextvars.ContextVar[str] = contextvars.ContextVar("enclosing
 def skippable_block(name: str, label: str) -> Iterator[None]:
     """Numbers the tasks, traces, questions and tool calls in the block separately from those of its caller.
 
-    A restart skips the author's code if its result is recorded, such as a tool or `validate=`. With shared numbers,
-    the next identical step would get what a skipped one got.
+    A restart skips a tool or `validate=` whose result is recorded. With shared numbers, the next identical step would
+    get what a skipped one got.
 
     Args:
         name: Names the block's group in Flyte's UI.
-        label: Tells the block apart from others in its action. Flyte names actions after their group, so it can only
-            recover them in another run if the label is the same there.
+        label: Tells the block apart from others in its action. For a tool, it must be the same in every run: Flyte
+            names actions after their group, and recovers a run by those names.
     """
     outer = flyte.ctx().group_data if is_in_task() else None
     group = name if outer is None else f"{outer.name}/{name}"

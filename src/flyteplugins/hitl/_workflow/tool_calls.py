@@ -26,7 +26,7 @@ from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
 from .._text import clean_line, disable_markup_in_flyte_log, invisible_characters
-from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError, StoreUnavailable
+from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
 from .requests import create_event, validate_key
 from .runtime import current_runtime
 from .terminal import READ_ONLY, print_message
@@ -76,7 +76,7 @@ class ToolCall:
         self._tool = tool
         self._may_have_run = False
         self._was_asked = False
-        self._label = "key"  # Until the key is known.
+        self._label = "key"  # All `key=` functions can share one label, because a restart never skips them.
         self._changes: dict[str, Any] = {}
         self._parameters = Parameters(tool.function)
         self._bound = self._parameters.signature.bind(*args, **kwargs)
@@ -145,26 +145,21 @@ class ToolCall:
         identity = (self._content, self._place.number) if key is None else key
         self._label = self._links.call_id(self._digest(self._enclosing, identity))[:10]
 
-    async def _may_repeat_a_nested_call(self) -> bool:
-        """Whether an earlier attempt made an identical call in a trace or a tool that this attempt hasn't reached.
+    async def _may_repeat_a_call_elsewhere(self) -> bool:
+        """Whether an earlier attempt made an identical call in another place, which this attempt hasn't reached.
 
-        Flyte gives the retry of a trace another name, even if it failed before the tool was called. And a restarted
-        model may reword the call to an enclosing tool.
+        The task, each of its traces and each of its tool calls number their calls separately. But Flyte gives the retry
+        of a trace another name, and a restarted model may reword the call to an enclosing tool, or do without it.
         """
+        if self._id != self._numbered_id:
+            return False  # A key applies to the whole task.
         task = context.without_trace(self._caller)
-        if task == self._origin:
-            return False
-        folder = f"traced/{self._links.call_id(self._digest(task, self._content))}"
-        await self._create(f"{folder}/{self._id}", Record(nonce=new_nonce()))
-
-        async def call_ids() -> set[str]:
-            paths = self._runtime.service.store.paths(self._path(folder).removesuffix(".json"))
-            found = {PurePosixPath(path).stem async for path in paths}
-            if self._id not in found:  # A gateway's error page looks like an empty listing.
-                raise StoreUnavailable("The store didn't list a record that was just written. Check that it's up.")
-            return found
-
-        return not await self._retry(call_ids) <= self._attempt.seen_calls
+        folder = f"identical/{self._links.call_id(self._digest(task, self._content))}"
+        is_nested = self._origin != task
+        await self._create(f"{folder}/{'nested' if is_nested else 'direct'}/{self._id}", Record(nonce=new_nonce()))
+        others = self._path(folder if is_nested else f"{folder}/nested").removesuffix(".json")
+        paths = await self._retry(partial(self._runtime.service.store.sizes, others))
+        return not {PurePosixPath(path).stem for path in paths} <= self._attempt.seen_calls
 
     async def _leave_number(self, error: BaseException) -> None:
         unfinished = self._attempt.unfinished_calls.setdefault((self._enclosing, self._content), [])
@@ -248,7 +243,7 @@ class ToolCall:
         return False
 
     async def _decide(self, number: int, earlier: CallStart | None) -> CallStart:
-        if await self._may_repeat_a_nested_call():
+        if await self._may_repeat_a_call_elsewhere():
             self._attempt.uncertain_calls.add(self._content)
         # A question must keep its text after a restart, with or without the warning, or its answer would be lost.
         if self._content in self._attempt.uncertain_calls and not await self._has("asked"):
