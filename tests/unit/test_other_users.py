@@ -42,7 +42,7 @@ def test_only_the_start_of_an_endless_reply_is_read() -> None:
 def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_sockets(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    with ports.listen(None) as listener:
+    with ports.bind(ports.LOOPBACK, 0) as listener:
         if ports.owner_of(listener.getsockname(), (ports.LOOPBACK, 0), ports.LISTENING) is None:
             pytest.skip("This kernel can't look up a single socket.")
 
@@ -63,7 +63,7 @@ def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_soc
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the address to other users.")
 def test_the_table_of_all_sockets_also_tells_them_apart(monkeypatch: pytest.MonkeyPatch) -> None:
-    with ports.listen(None) as listener, socket.create_connection(listener.getsockname()) as client:
+    with ports.bind(ports.LOOPBACK, 0) as listener, socket.create_connection(listener.getsockname()) as client:
         assert ports.is_own_connection(client.getsockname(), listener.getsockname())
         give_to_stranger(client, monkeypatch)
         assert not ports.is_own_connection(client.getsockname(), listener.getsockname())
@@ -77,7 +77,7 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
     with local_app(str(tmp_path)) as app:
         app.stop()
         port = app.port
-        with ports.listen(port) as listener, socket.create_connection((ports.LOOPBACK, port)):
+        with ports.bind(ports.LOOPBACK, port) as listener, socket.create_connection((ports.LOOPBACK, port)):
             kept, _ = listener.accept()
             listener.close()
             with kept:
@@ -86,6 +86,34 @@ def test_a_script_avoids_a_port_on_which_another_user_has_kept_a_connection(
                     kept.shutdown(socket.SHUT_WR)
                 app.restart()
         assert app.port != port
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the queues of connections.")
+@pytest.mark.parametrize(("reply", "is_reused"), [(b"", True), (b"HTTP/1.1 200 OK\r\n\r\n", False)])
+def test_a_script_avoids_a_port_from_which_a_browser_has_an_unread_reply(
+    tmp_path: Path, reply: bytes, is_reused: bool
+) -> None:
+    """Chromium connects when you press a link. The other end may be gone by the time it uses that connection."""
+    with local_app(str(tmp_path)) as app:
+        app.stop()
+        port = app.port
+        with socket.create_server((ports.LOOPBACK, port), reuse_port=True) as listener, socket.socket() as browser:
+            browser.connect((ports.LOOPBACK, port))
+            with listener, listener.accept()[0] as accepted:
+                accepted.sendall(reply)
+            app.restart()
+        assert (app.port == port) is is_reused
+
+
+def test_other_users_cannot_steer_a_new_script_to_a_port() -> None:
+    """Linux would only offer every other port of a range, and they could take all of those but one."""
+    taken = set()
+    for _ in range(40):
+        listener, reserved = ports.take_port(None)
+        with listener, reserved:
+            taken.add(listener.getsockname()[1] % 2)
+
+    assert taken == {0, 1}
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets another user bind the same address.")
@@ -121,15 +149,15 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
 
 
 def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
-    port, listen, clients = free_port(), ports.listen, []
+    port, bind, clients = free_port(), ports.bind, []
 
-    def listen_and_connect(wanted: int | None) -> socket.socket:
+    def bind_and_connect(host: str, wanted: int) -> socket.socket:
         monkeypatch.undo()
-        listener = listen(wanted)
+        listener = bind(host, wanted)
         clients.append(socket.create_connection(listener.getsockname()))
         return listener
 
-    monkeypatch.setattr(ports, "listen", listen_and_connect)
+    monkeypatch.setattr(ports, "bind", bind_and_connect)
     listener, reserved = ports.take_port(port)
     with listener, reserved, clients[0]:
         assert listener.getsockname()[1] == port

@@ -17,6 +17,7 @@ from ..errors import AppUnavailable
 LOOPBACK = "127.0.0.1"
 
 _TRIES = 5
+_RANDOM_PORTS = range(32_768, 65_536)  # Services usually have lower ones.
 
 _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
 """On Linux, a socket that is bound to another address can still take connections to `[::1]`."""
@@ -28,19 +29,20 @@ _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMIL
 def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     """Listens on a port on which no other user can get a browser's requests. Also returns its reservations."""
     # A client that connects before the port is reserved makes the reservation fail, so try the preferred one again.
-    # Other users can take all ports that the system would offer first.
-    for wanted in (*[preferred] * _TRIES, None, *secrets.SystemRandom().sample(range(10_000, 65_536), 1000)):
+    tries = [preferred] * _TRIES if preferred else []
+    # If the system chose, another user could take all ports that it offers but one, which they have prepared in the
+    # browser after an earlier script.
+    for port in (*tries, *secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
         with ExitStack() as unsafe:
             try:
-                listener, reserved = unsafe.enter_context(listen(wanted)), unsafe.enter_context(ExitStack())
-                port = listener.getsockname()[1]
+                listener, reserved = unsafe.enter_context(bind(LOOPBACK, port)), unsafe.enter_context(ExitStack())
                 is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
             except OSError as error:
-                if error.errno != errno.EADDRINUSE:
+                if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
                     raise
                 continue
             # Another user may have had the port since the last run, and browsers would reuse those connections.
-            if is_reserved and (port != preferred or not _has_foreign_sockets(port)):
+            if is_reserved and (port != preferred or not (_has_foreign_sockets(port) or _has_unread_reply(port))):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
@@ -99,14 +101,6 @@ def _reserve_ipv6(port: int, reserved: ExitStack) -> bool:
     return True
 
 
-def listen(preferred_port: int | None) -> socket.socket:
-    """Binds a loopback port right away, so that no other process can take it in the meantime."""
-    try:
-        return bind(LOOPBACK, preferred_port or 0)
-    except OSError:
-        return bind(LOOPBACK, 0)
-
-
 def bind(host: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     # asyncio only turns off Nagle's algorithm if the protocol is set. With it, replies take 40 ms longer.
@@ -148,7 +142,7 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     source, target = (
         f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X}" for host, port in (client, server)
     )
-    for local, remote, state, user in _sockets():
+    for local, remote, state, _, user in _sockets():
         if local.endswith(source) and remote.endswith(target):
             # On WSL, root forwards the browser's connections. Elsewhere, it may be forwarding another user's.
             return state == ESTABLISHED and (user == os.getuid() or (user == 0 and "WSL_DISTRO_NAME" in os.environ))
@@ -157,7 +151,7 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
 
 def is_own_port(port: int) -> bool:
     """Whether only this user listens on a port that is taken. Linux doesn't list sockets that are only bound."""
-    is_listening = any(local.endswith(f":{port:04X}") and state == LISTENING for local, _, state, _ in _sockets())
+    is_listening = any(local.endswith(f":{port:04X}") and state == LISTENING for local, _, state, *_ in _sockets())
     return sys.platform != "linux" or (is_listening and not _has_foreign_sockets(port))
 
 
@@ -166,10 +160,16 @@ def _has_foreign_sockets(port: int) -> bool:
     return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
 
 
-def _sockets() -> Iterator[tuple[str, str, int, int]]:
-    """Yields both ends, the state and the user of each TCP socket on Linux."""
+def _has_unread_reply(port: int) -> bool:
+    """Whether a client hasn't read what a server on a port has sent. Chromium would take it as its next reply."""
+    # The end of a connection counts as one byte.
+    return any(remote.endswith(f":{port:04X}") and unread > 1 for _, remote, _, unread, _ in _sockets())
+
+
+def _sockets() -> Iterator[tuple[str, str, int, int, int]]:
+    """Yields both ends, the state, the unread bytes and the user of each TCP socket on Linux."""
     for table in ("tcp", "tcp6"):
         with suppress(OSError):
             for line in Path("/proc/net", table).read_text().splitlines()[1:]:
-                _, local, remote, state, _, _, _, user, *_ = line.split()
-                yield local, remote, int(state, 16), int(user)
+                _, local, remote, state, queues, _, _, user, *_ = line.split()
+                yield local, remote, int(state, 16), int(queues.partition(":")[2], 16), int(user)
