@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from urllib.parse import urljoin
 
 import httpx
 import pandas as pd
@@ -21,6 +22,7 @@ from flyte.io import File
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import StoreUnavailable
 from tests.support.cli import COMMAND, cli_environment
+from tests.support.pages import Page
 
 pytestmark = pytest.mark.asyncio
 
@@ -46,7 +48,7 @@ async def send_answer(event: hitl.Event[int], value: int) -> int:
         return (await client.post(event.api_url, json=body)).status_code
 
 
-async def form_text(event: hitl.Event[int]) -> str:
+async def form_text(event: hitl.Event[Any]) -> str:
     async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
         return (await client.get(event.form_url)).text
 
@@ -230,6 +232,21 @@ async def test_a_question_is_found_again_on_a_disk_without_inodes(store: Path, m
     asking = hitl.new_event.aio("shown", data_type=int, show="Notes", idempotency_key="same")
 
     assert (await asyncio.wait_for(asking, WAIT_SECONDS)).request_id == before.request_id
+
+
+async def test_showing_an_upload_needs_no_more_space(store: Path) -> None:
+    """Otherwise, someone could fill the disk despite their question's share of it."""
+    event = await hitl.new_event.aio("upload", data_type=File)
+    form = Page(await form_text(event))
+    async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
+        files = {"value": ("data.bin", b"\0content")}
+        assert (await client.post(urljoin(event.form_url, form.action), data=form.fields, files=files)).is_redirect
+    upload = await asyncio.wait_for(event.wait.aio(), WAIT_SECONDS)
+
+    await hitl.new_event.aio("check", data_type=bool, show=upload)
+
+    [attachment] = (store / "attachments").iterdir()
+    assert attachment.samefile(upload.path)
 
 
 KILLED = """

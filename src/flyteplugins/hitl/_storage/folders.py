@@ -115,6 +115,12 @@ class LocalFolder:
             self._sync_names(target.parent)
             self._unsynced_names.discard(path)
 
+    def link(self, file: Path, path: str) -> None:
+        """Gives a file another name if it is in this folder, so that it needs no more space. See `confirm`."""
+        if (source := file.resolve()).is_relative_to(self.root.resolve()):
+            _create_parents(self.root / path, self._mode)
+            os.link(source, self.root / path)
+
     def may_be_lost(self, path: str) -> bool:
         """Whether a power loss may delete an existing file, as far as this process knows. See `confirm`."""
         return path in self._unsynced_names
@@ -226,16 +232,23 @@ def _temporary_name(file: Path) -> Path:
     return file.with_name(f"{file.name}#{secrets.randbits(63)}")
 
 
-def _open_new(file: Path, mode: int) -> int:
+def _is_root() -> bool:
+    return os.name == "posix" and os.geteuid() == 0
+
+
+def _create_parents(file: Path, mode: int) -> None:
     # `mkdir(parents=True)` would create the parents with the default mode.
-    is_root = os.name == "posix" and os.geteuid() == 0
-    with _creating_folders if is_root else contextlib.nullcontext():
+    with _creating_folders if _is_root() else contextlib.nullcontext():
         for folder in reversed([parent for parent in file.parents if not parent.exists()]):
             folder.mkdir(mode=mode, exist_ok=True)
-            if is_root:
+            if _is_root():
                 os.close(_open_for_owner(folder, os.O_RDONLY | os.O_DIRECTORY))
+
+
+def _open_new(file: Path, mode: int) -> int:
+    _create_parents(file, mode)
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
-    return (_open_for_owner if is_root else os.open)(file, flags, mode & 0o666)
+    return (_open_for_owner if _is_root() else os.open)(file, flags, mode & 0o666)
 
 
 def _open_for_owner(path: Path, flags: int, mode: int = 0) -> int:
