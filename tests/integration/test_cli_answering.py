@@ -178,8 +178,9 @@ def test_an_idempotency_key_needs_an_id_because_a_name_may_mean_the_next_questio
     assert asker.outcome(request) is None
 
 
+@pytest.mark.parametrize("is_nested", [False, True])
 def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
-    local_store: str, monkeypatch: pytest.MonkeyPatch
+    is_nested: bool, local_store: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
     errors: list[str] = []
@@ -191,7 +192,10 @@ def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
     def pay(amount: int) -> str:
         return "Paid"
 
-    requires_approval(pay, timeout_seconds=0.01)(5)
+    def first_call() -> str:
+        return requires_approval(pay, timeout_seconds=0.01)(5)
+
+    (requires_approval(first_call, when=lambda: False) if is_nested else first_call)()
     assert "declined" in requires_approval(pay, on_asked=answer)(5000)
     assert ["may be new to you" in each for each in errors] == [True, True]
 

@@ -16,6 +16,7 @@ import rich_click as click
 from .._core.concurrency import in_thread
 from .._core.types import Channel
 from .._events.answers import Check, Submission, cannot_cancel_error, format_errors, local_responder
+from .._events.inbox import InboxFilter, closed_requests
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._events.waiter import Retries
@@ -120,6 +121,9 @@ def _may_have_arrived(request: Request, error: StoreUnavailable) -> StoreUnavail
     )
 
 
+_CLOSED_TO_CHECK = 20
+
+
 async def _check_name(session: Session, request: Request, idempotency_key: str | None) -> None:
     """Rejects a name that may mean another question by now than the one that its sender has seen."""
     if idempotency_key is not None:
@@ -131,8 +135,11 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
         return
     asked, name = await session.service.requests_of(request.origin), request.question.name
     calls = [each for each in asked if each.question.name == name and each.request_id != request.request_id]
-    outcome = await session.service.response(calls[-1]) if calls else None
-    if outcome is not None and outcome.channel not in (Channel.CLI, Channel.TERMINAL):
+    outcomes = [await session.service.response(each) for each in calls[-1:]]
+    # Calls inside traces, other tools and tasks have other origins.
+    closed = closed_requests(session.service, _CLOSED_TO_CHECK, InboxFilter(scope=request.origin.run_id()))
+    outcomes += [outcome async for each, outcome in closed if each.question.name == name][:1]
+    if any(each is not None and each.channel not in (Channel.CLI, Channel.TERMINAL) for each in outcomes):
         raise InvalidParameter(
             "An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
             f"`flyte hitl show {request.request_id}`, and answer with that full ID."
