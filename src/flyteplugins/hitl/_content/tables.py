@@ -117,7 +117,11 @@ def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
             frame.isetitem(number, _stable_cells(column).set_axis(frame.index))
     if frame.index.dtype == object and frame.index.nlevels == 1:
         frame.index = _stable_cells(frame.index.get_level_values(0))
-    source = _write_csv(partial(frame.to_csv, index=has_index, encoding="utf-8", lineterminator="\n"), workspace)
+    options = {"index": has_index, "encoding": "utf-8", "lineterminator": "\n"}
+    try:
+        source = _write_csv(partial(frame.to_csv, **options), workspace)
+    except csv.Error:  # Python 3.10 can only write a NUL if it may escape it.
+        source = _write_csv(partial(frame.to_csv, **options, escapechar="\\"), workspace)
     head = frame.head(limit)
     if has_index:
         names = ["" if name is None else str(name) for name in frame.index.names]
