@@ -121,6 +121,7 @@ async def balance() -> int:
     account = await event.wait.aio()
     flyte.logger.warning("Looking up %s", account)
     logging.getLogger("flyte.ai.agents").warning("Calling a tool with %s", account)
+    flyte.logger.warning("Then %s", "\\x1b" + "line\\n" * 5000)
     return {"savings": 1}[account]
 
 @env.task
@@ -135,7 +136,7 @@ print("Result:", flyte.run(main).outputs()[0])
 """
 
 
-def test_an_answer_is_not_markup_in_the_log_of_a_local_run(tmp_path: Path) -> None:
+def test_an_answer_cannot_break_the_log_of_a_local_run(tmp_path: Path) -> None:
     """Rich would raise an error for this tag. In a notebook, others run JavaScript."""
     script = tmp_path / "script.py"
     script.write_text(REPEATS_AN_ANSWER)
@@ -150,3 +151,5 @@ def test_an_answer_is_not_markup_in_the_log_of_a_local_run(tmp_path: Path) -> No
 
     assert "Result: KeyError" in done.stdout
     assert "Looking up [/account]" in done.stdout
+    assert "Then \ufffdline" in done.stdout
+    assert done.stdout.count("\n") < 1000

@@ -272,6 +272,22 @@ async def test_a_tool_call_is_not_asked_again_if_the_store_says_that_its_result_
     assert not [path for method, path in proxy.requests if method == "PUT"]
 
 
+async def test_maintenance_pages_do_not_hide_a_call_inside_another_tool(proxy: FaultProxy, tmp_path: Path) -> None:
+    @hitl.requires_approval(when=lambda: False, timeout_seconds=0.1)
+    async def pay() -> str:
+        return "Paid"
+
+    @hitl.requires_approval(when=lambda: False)
+    async def handle() -> str:
+        return await pay()
+
+    with entered(task_context(tmp_path)):
+        await handle()
+    proxy.fail(matching("GET", "identical"), MAINTENANCE_PAGE, times=2)
+    with entered(task_context(tmp_path)):
+        assert "may have run already" in await pay()
+
+
 @pytest.mark.parametrize("is_long", [False, True])
 async def test_a_maintenance_page_does_not_hide_earlier_questions(
     proxy: FaultProxy, tmp_path: Path, is_long: bool

@@ -920,6 +920,30 @@ def test_a_repeat_needs_a_person_if_the_error_came_after_the_tool(is_own_error: 
     assert len(paid) == (2 if is_own_error else 1)
 
 
+@pytest.mark.parametrize("is_wrapped", [False, True])
+def test_a_repeat_needs_a_person_if_flyte_failed_inside_the_tool(
+    is_wrapped: bool, attempt: Attempt, tmp_path: Path
+) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False)
+    def pay(amount: int) -> str:
+        paid.append(amount)
+        try:
+            with File(path=str(tmp_path / "outputs.pb")).open_sync() as outputs:
+                return str(outputs.read())
+        except OSError as error:
+            if is_wrapped:
+                raise OSError("Paying failed.") from error
+            raise
+
+    with answers({"pay": False}), attempt():
+        for _ in range(2):
+            with suppress(OSError):
+                pay(5)
+    assert paid == [5]
+
+
 def test_a_reason_is_not_markup_for_the_log_of_a_failed_task(attempt: Attempt) -> None:
     @hitl.requires_approval
     def deploy() -> None: ...

@@ -8,9 +8,11 @@ import re
 import reprlib
 import sys
 import traceback
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from itertools import filterfalse
-from typing import TextIO
+from typing import Any, TextIO
 
 _JOINERS = "\u200c\u200d"
 """Invisible, but some scripts and emoji need them."""
@@ -32,6 +34,7 @@ _EMOJI = re.compile("[\U0001f300-\U0001faff]")
 
 _CHUNK_CHARACTERS = 10_000
 _MAX_INVISIBLE = 100
+_LOGGED_CHARACTERS, _LOGGED_LINES = 20_000, 300  # At each end of a message in Flyte's log.
 
 _MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028-\u202e\u2066-\u2069]")
 
@@ -99,16 +102,27 @@ def without_markup(text: str) -> str:
     return re.sub(r"(?i)\[(?=[/@]|[^][]*(?:link|rgb\())", "[ ", re.sub(r"(\\{100})\\+", r"\1", text))
 
 
-def disable_markup_in_flyte_log() -> None:
-    """Stops Flyte from reading its log messages as Rich markup, which it does on a laptop.
+def protect_flyte_log() -> None:
+    """Makes Flyte's log safe for text from an answer, which any error may repeat.
 
-    Any error may repeat text from an answer. Crafted text could crash the run, or run JavaScript in a notebook.
-    `flyte.init` creates new handlers, so call this for each question.
+    On a laptop, Flyte logs with Rich. Markup could crash the run, or run JavaScript in a notebook. And Rich takes
+    minutes for many lines or control characters. `flyte.init` creates new handlers, so call this for each question.
     """
     for name in ("flyte", "flyte.user"):
         for handler in logging.getLogger(name).handlers:
             if getattr(handler, "markup", False):
-                handler.markup = False  # type: ignore[attr-defined]
+                rich_handler: Any = handler
+                rich_handler.markup = False
+                rich_handler.render_message = partial(_render_cleaned, rich_handler.render_message)
+
+
+def _render_cleaned(render: Callable[[logging.LogRecord, str], object], record: logging.LogRecord, text: str) -> object:
+    if len(text) > 2 * _LOGGED_CHARACTERS:
+        text = f"{text[:_LOGGED_CHARACTERS]}…{text[-_LOGGED_CHARACTERS:]}"
+    lines = clean(text).split("\n")
+    if len(lines) > 2 * _LOGGED_LINES:
+        lines[_LOGGED_LINES:-_LOGGED_LINES] = ["…"]
+    return render(record, "\n".join(lines))
 
 
 def _clean_character(character: str) -> str:

@@ -40,7 +40,7 @@ from .._flyte.runs import EndedRuns
 from .._forms.answer_spec import AnswerSpec
 from .._storage.records import CheckedEndpoint, Endpoint, Origin, Request, Response
 from .._storage.store import Store, new_nonce
-from .._text import clean_line, disable_markup_in_flyte_log, flush_stderr
+from .._text import clean_line, flush_stderr, protect_flyte_log
 from ..errors import AppUnavailable, HitlError, StoreUnavailable
 from .notifications import Notifier
 from .terminal import format_outcome, format_question_for_log, print_message, terminal
@@ -309,7 +309,7 @@ class ProcessRuntime(Runtime):
     async def announce(
         self, holder: object, link: FormLink, answer: AnswerSpec[Any], response: Response | None
     ) -> None:
-        disable_markup_in_flyte_log()
+        protect_flyte_log()
         await context.show_in_report(link, response)
         request = link.request
         if context.is_in_pod():

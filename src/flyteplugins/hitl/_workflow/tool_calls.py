@@ -25,8 +25,8 @@ from .._forms.tool_arguments import Parameters, is_edited, strings_in, to_stable
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
-from .._text import clean_line, disable_markup_in_flyte_log, invisible_characters
-from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError
+from .._text import clean_line, invisible_characters, protect_flyte_log
+from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError, StoreUnavailable
 from .requests import create_event, validate_key
 from .runtime import current_runtime
 from .terminal import READ_ONLY, print_message
@@ -87,7 +87,7 @@ class ToolCall:
         self._scope = validate_key(tool.event_options.get("idempotency_key"))
         self._caller, self._attempt = context.current_origin(self._scope), context.current_attempt()
         context.warn_if_task_is_lost(tool.name)
-        disable_markup_in_flyte_log()  # Even a recorded result may contain a person's text.
+        protect_flyte_log()  # Even a recorded result may contain a person's text.
         self._content, self._enclosing = self._digest(self._proposed), context.enclosing_block.get()
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
         try:  # Another thread could take the last one after a check.
@@ -156,10 +156,21 @@ class ToolCall:
         task = context.without_trace(self._caller)
         folder = f"identical/{self._links.call_id(self._digest(task, self._content))}"
         is_nested = self._origin != task
-        await self._create(f"{folder}/{'nested' if is_nested else 'direct'}/{self._id}", Record(nonce=new_nonce()))
-        others = self._path(folder if is_nested else f"{folder}/nested").removesuffix(".json")
-        paths = await self._retry(partial(self._runtime.service.store.sizes, others))
-        return not {PurePosixPath(path).stem for path in paths} <= self._attempt.seen_calls
+        await self._create(f"{folder}/{'nested' if is_nested else 'top'}/{self._id}", Record(nonce=new_nonce()))
+
+        async def call_ids() -> set[str]:
+            found: set[str] = set()
+            listing = self._runtime.service.store.paths(self._path(folder).removesuffix(".json"))
+            async with contextlib.aclosing(listing):
+                async for path in listing:
+                    if not is_nested and PurePosixPath(path).parent.name == "top":
+                        return found  # The task's own calls come last, and their numbers tell them apart.
+                    found.add(PurePosixPath(path).stem)
+            if self._id not in found:  # A gateway's error page looks like an empty listing.
+                raise StoreUnavailable("The store didn't list a record that was just written. Check that it's up.")
+            return found
+
+        return not await self._retry(call_ids) <= self._attempt.seen_calls
 
     async def _leave_number(self, error: BaseException) -> None:
         unfinished = self._attempt.unfinished_calls.setdefault((self._enclosing, self._content), [])
@@ -190,11 +201,24 @@ class ToolCall:
             self._attempt.uncertain_calls.add(self._content)
             raise
         except Exception as error:
-            # A task or a trace can fail after its function has returned, such as when Flyte stores the result.
-            code = getattr(inspect.unwrap(self._tool.function), "__code__", None)
-            if code and all(frame.f_code is not code for frame, _ in traceback.walk_tb(error.__traceback__)):
+            if self._may_have_worked(error):
                 self._attempt.uncertain_calls.add(self._content)
             raise
+
+    def _may_have_worked(self, error: Exception) -> bool:
+        """Whether an error is from a task or trace that is the tool, or that the tool has called.
+
+        They can fail after their function has returned, such as when Flyte stores the result.
+        """
+        code = getattr(inspect.unwrap(self._tool.function), "__code__", None)
+        frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+        inside = list(itertools.dropwhile(lambda frame: frame.f_code is not code, frames))
+        if code and not inside:
+            return True
+        if handled := error.__cause__ or error.__context__:  # The tool may have raised its own error instead.
+            inside += (frame for frame, _ in traceback.walk_tb(handled.__traceback__))
+        is_from_flyte = any(frame.f_globals.get("__name__", "").partition(".")[0] == "flyte" for frame in inside)
+        return is_from_flyte or isinstance(error, StoreError)
 
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
