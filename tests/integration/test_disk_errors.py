@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import shutil
 import stat
 import subprocess
 import sys
@@ -234,7 +235,10 @@ async def test_a_question_is_found_again_on_a_disk_without_inodes(store: Path, m
     assert (await asyncio.wait_for(asking, WAIT_SECONDS)).request_id == before.request_id
 
 
-async def test_showing_an_upload_needs_no_more_space(store: Path) -> None:
+@pytest.mark.parametrize(("free", "is_link"), [(2**29, True), (2**31, False)])
+async def test_showing_an_upload_needs_no_more_space_on_an_almost_full_disk(
+    free: int, is_link: bool, store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Otherwise, someone could fill the disk despite their question's share of it."""
     event = await hitl.new_event.aio("upload", data_type=File)
     form = Page(await form_text(event))
@@ -243,10 +247,12 @@ async def test_showing_an_upload_needs_no_more_space(store: Path) -> None:
         assert (await client.post(urljoin(event.form_url, form.action), data=form.fields, files=files)).is_redirect
     upload = await asyncio.wait_for(event.wait.aio(), WAIT_SECONDS)
 
+    usage = shutil.disk_usage(store)._replace(free=free)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
     await hitl.new_event.aio("check", data_type=bool, show=upload)
 
     [attachment] = (store / "attachments").iterdir()
-    assert attachment.samefile(upload.path)
+    assert attachment.samefile(upload.path) is is_link
 
 
 KILLED = """

@@ -934,7 +934,9 @@ def test_a_repeat_needs_a_person_if_flyte_failed_inside_the_tool(
                 return str(outputs.read())
         except OSError as error:
             if is_wrapped:
-                raise OSError("Paying failed.") from error
+                wrapped = RuntimeError("The step failed.")
+                wrapped.__cause__ = error
+                raise OSError("Paying failed.") from wrapped
             raise
 
     with answers({"pay": False}), attempt():

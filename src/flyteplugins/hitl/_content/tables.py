@@ -6,6 +6,7 @@ import codecs
 import csv
 import io
 import math
+import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -96,6 +97,10 @@ def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     )
 
 
+_ESCAPE = "\uffff" if sys.version_info < (3, 11) else None
+"""Python 3.10 can only write a NUL to a CSV file if it may escape it. Text never contains this character."""
+
+
 def _write_csv(write: Callable[[BinaryIO], object], workspace: Workspace) -> Source:
     """Writes to a temporary file, or to memory if the disk is full."""
     try:
@@ -117,11 +122,8 @@ def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
             frame.isetitem(number, _stable_cells(column).set_axis(frame.index))
     if frame.index.dtype == object and frame.index.nlevels == 1:
         frame.index = _stable_cells(frame.index.get_level_values(0))
-    options = {"index": has_index, "encoding": "utf-8", "lineterminator": "\n"}
-    try:
-        source = _write_csv(partial(frame.to_csv, **options), workspace)
-    except csv.Error:  # Python 3.10 can only write a NUL if it may escape it.
-        source = _write_csv(partial(frame.to_csv, **options, escapechar="\\"), workspace)
+    write = partial(frame.to_csv, index=has_index, encoding="utf-8", lineterminator="\n", escapechar=_ESCAPE)
+    source = _write_csv(write, workspace)
     head = frame.head(limit)
     if has_index:
         names = ["" if name is None else str(name) for name in frame.index.names]
@@ -143,7 +145,7 @@ def _stable_cells(column: Any) -> Any:
 
 def _polars_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     def write_rows(file: BinaryIO) -> None:
-        writer = csv.writer(codecs.getwriter("utf-8")(file), lineterminator="\n")
+        writer = csv.writer(codecs.getwriter("utf-8")(file), lineterminator="\n", escapechar=_ESCAPE)
         writer.writerow(frame.columns)
         writer.writerows(frame.iter_rows())
 

@@ -112,7 +112,7 @@ def _describe_column(series: pd.Series[Any]) -> dict[str, Any]:
 
 
 def _can_be_empty(dtype: Any) -> bool:
-    if isinstance(dtype, pd.ArrowDtype) and re.search(r"fixed_(size_list|shape_tensor)", str(dtype)):
+    if isinstance(dtype, pd.ArrowDtype) and re.search(r"fixed_(size_list|shape_tensor|size_binary\[\d{3})", str(dtype)):
         return False  # An empty cell takes as much memory as a full one, so new rows could use up all memory.
     try:
         return bool(pd.Series([None], dtype=dtype).dtype == dtype)

@@ -180,8 +180,8 @@ class Blobs:
         digest, size = await in_thread(_measure, content, is_slow=True)
         if isinstance(content, Path) and (folder := self.store.backend.folder) is not None:
             # A copy of an upload wouldn't count toward its question's share of the disk.
-            with suppress(OSError):  # It exists already, or is copied below.
-                await in_daemon_thread(folder.link, content, _path(digest))
+            with suppress(OSError):  # Without a link, `put` copies the file.
+                await in_daemon_thread(folder.link_if_low, content, _path(digest))
         async with (_large_attachment_slots if size > _LARGE_BYTES else _attachment_slots).acquire():
             await self._objects.put(_path(digest), _verified_chunks(content, digest), size)
         return digest, size

@@ -115,9 +115,13 @@ class LocalFolder:
             self._sync_names(target.parent)
             self._unsynced_names.discard(path)
 
-    def link(self, file: Path, path: str) -> None:
-        """Gives a file another name if it is in this folder, so that it needs no more space. See `confirm`."""
-        if (source := file.resolve()).is_relative_to(self.root.resolve()):
+    def link_if_low(self, file: Path, path: str) -> None:
+        """Hard-links a file of this folder if a copy would leave little free space. `confirm` makes the link durable.
+
+        A copy is better otherwise, because it doesn't change if someone edits the file.
+        """
+        source, free = file.resolve(), shutil.disk_usage(self.root).free
+        if source.is_relative_to(self.root.resolve()) and free - source.stat().st_size < _LOW_DISK_BYTES:
             _create_parents(self.root / path, self._mode)
             os.link(source, self.root / path)
 

@@ -164,7 +164,7 @@ class ToolCall:
             async with contextlib.aclosing(listing):
                 async for path in listing:
                     if not is_nested and PurePosixPath(path).parent.name == "top":
-                        return found  # The task's own calls come last, and their numbers tell them apart.
+                        return found  # “top” sorts after “nested”, and those calls have their own numbers.
                     found.add(PurePosixPath(path).stem)
             if self._id not in found:  # A gateway's error page looks like an empty listing.
                 raise StoreUnavailable("The store didn't list a record that was just written. Check that it's up.")
@@ -206,19 +206,20 @@ class ToolCall:
             raise
 
     def _may_have_worked(self, error: Exception) -> bool:
-        """Whether an error is from a task or trace that is the tool, or that the tool has called.
+        """Whether the tool may have succeeded despite an error.
 
-        They can fail after their function has returned, such as when Flyte stores the result.
+        A task or trace can fail after its function has returned, such as when Flyte stores the result. It may be the
+        tool itself, or a step inside it.
         """
         code = getattr(inspect.unwrap(self._tool.function), "__code__", None)
         frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
         inside = list(itertools.dropwhile(lambda frame: frame.f_code is not code, frames))
         if code and not inside:
             return True
-        if handled := error.__cause__ or error.__context__:  # The tool may have raised its own error instead.
-            inside += (frame for frame, _ in traceback.walk_tb(handled.__traceback__))
+        causes = list(_causes(error, {id(error)}))
+        inside += (frame for each in causes for frame, _ in traceback.walk_tb(each.__traceback__))
         is_from_flyte = any(frame.f_globals.get("__name__", "").partition(".")[0] == "flyte" for frame in inside)
-        return is_from_flyte or isinstance(error, StoreError)
+        return is_from_flyte or any(isinstance(each, StoreError) for each in (error, *causes))
 
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
@@ -448,3 +449,13 @@ class ToolCall:
 
     def _path(self, name: str) -> str:
         return f"calls/{self._origin.run_id()}/{name}.json"
+
+
+def _causes(error: BaseException, seen: set[int]) -> Iterator[BaseException]:
+    """The errors that led to an error, including the members of an `ExceptionGroup`."""
+    members = getattr(error, "exceptions", None)
+    for each in (error.__cause__ or error.__context__, *(members if isinstance(members, tuple) else ())):
+        if isinstance(each, BaseException) and id(each) not in seen:
+            seen.add(id(each))
+            yield each
+            yield from _causes(each, seen)

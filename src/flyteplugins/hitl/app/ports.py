@@ -30,8 +30,8 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     """Listens on a port on which no other user can get a browser's requests. Also returns its reservations."""
     # A client that connects before the port is reserved makes the reservation fail, so try the preferred one again.
     tries = [preferred] * _TRIES if preferred else []
-    # If the system chose, another user could take all ports that it offers but one, which they have prepared in the
-    # browser after an earlier script.
+    # Pick at random. Otherwise, another user could take all other ports, and force us onto one that they control in the
+    # browser.
     for port in (*tries, *secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
         with ExitStack() as unsafe:
             try:
@@ -162,8 +162,8 @@ def _has_foreign_sockets(port: int) -> bool:
 
 def _has_unread_reply(port: int) -> bool:
     """Whether a client hasn't read what a server on a port has sent. Chromium would take it as its next reply."""
-    # The end of a connection counts as one byte.
-    return any(remote.endswith(f":{port:04X}") and unread > 1 for _, remote, _, unread, _ in _sockets())
+    # Both ends of a local connection have the same address. Its end counts as one byte.
+    return any(remote == f"{local[:-4]}{port:04X}" and unread > 1 for local, remote, _, unread, _ in _sockets())
 
 
 def _sockets() -> Iterator[tuple[str, str, int, int, int]]:

@@ -122,6 +122,7 @@ def _may_have_arrived(request: Request, error: StoreUnavailable) -> StoreUnavail
 
 
 _CLOSED_TO_CHECK = 20
+"""How many of a run's latest outcomes to search for a call from another origin. Each takes two reads."""
 
 
 async def _check_name(session: Session, request: Request, idempotency_key: str | None) -> None:

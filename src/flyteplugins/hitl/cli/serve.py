@@ -46,7 +46,7 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
                 reserved.close()
                 raise HitlError(
                     f"Port {port} may belong to another user, who could read your links. If you just stopped a program "
-                    "on it, wait a minute. Otherwise, use another --port."
+                    "on it, close its browser tabs and clients, and wait a minute. Otherwise, use another --port."
                 )
             server.logger.warning("Port %d is in use, so the app listens on port %d.", port, actual_port)
 
