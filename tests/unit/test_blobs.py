@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+import subprocess
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -169,3 +171,25 @@ async def test_other_programs_can_find_an_upload(tmp_path: Path) -> None:
         Store.at("az://container/hitl", options={"config": {"account_name": "account"}}).backend.url_of(PATH)
         == f"abfs://container/hitl/{PATH}"
     )
+
+
+LISTS_WHILE_WRITING = """
+import asyncio, os, obstore
+from flyteplugins.hitl._storage.objects import MemoryBackend
+
+async def main():
+    backend = MemoryBackend()
+    for _ in range(300):
+        writes = [asyncio.create_task(backend.put("a/b", os.urandom(50), "overwrite")) for _ in range(8)]
+        while not all(each.done() for each in writes):
+            for _ in range(200):
+                obstore.list(backend.store, prefix="a")
+            await asyncio.sleep(0)
+
+asyncio.run(main())
+"""
+
+
+def test_listing_a_store_in_memory_does_not_deadlock_with_writes() -> None:
+    """It did with obstore 0.11, the last version for Python 3.10. A deadlock holds the GIL, so use a process."""
+    subprocess.run([sys.executable, "-c", LISTS_WHILE_WRITING], check=True, timeout=60)

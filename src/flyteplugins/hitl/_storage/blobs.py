@@ -13,7 +13,7 @@ import obstore
 from .._core.concurrency import Slots, in_daemon_thread, in_thread
 from ..errors import DamagedRecord
 from .folders import LocalFolder
-from .objects import ERRORS
+from .objects import ERRORS, put_bytes
 from .store import Store
 
 CHUNK_BYTES = 256 * 1024
@@ -66,7 +66,7 @@ class LargeObjects:
             if backend.folder is not None:
                 await in_daemon_thread(partial(backend.folder.write, path, chunks, overwrite=True))
             elif size <= PART_BYTES:
-                await obstore.put_async(backend.bulk, path, await in_thread(b"".join, chunks))
+                await put_bytes(backend.bulk, path, await in_thread(b"".join, chunks))
             else:
                 parts = _read_in_threads(chunks)
                 await obstore.put_async(

@@ -6,6 +6,7 @@ import asyncio
 import atexit
 import contextlib
 import errno
+import io
 import math
 import os
 import re
@@ -73,6 +74,15 @@ _TRANSIENT_DISK_ERRORS = (
     *(errno.ESTALE, errno.ETIMEDOUT, errno.ENOTCONN, errno.EHOSTDOWN, errno.EAGAIN),  # From network file systems.
 )
 """Someone may free space, or the disk may come back. A missing permission won't fix itself."""
+
+
+async def put_bytes(store: ObjectStore, path: str, content: bytes, mode: Mode = "overwrite") -> None:
+    if isinstance(store, MemoryStore):
+        # From a file, so that it keeps a copy. obstore 0.11 takes the GIL to free bytes while it holds its lock.
+        # That deadlocks with a listing, which waits for that lock while it holds the GIL.
+        await obstore.put_async(store, path, io.BytesIO(content), mode=mode, use_multipart=False)
+    else:
+        await obstore.put_async(store, path, content, mode=mode)
 
 
 class ObjectExists(Exception):
@@ -148,7 +158,7 @@ class Backend:
         write: Callable[[], Awaitable[object]]
         if self.folder is None:
             store = self.bulk if len(content) > _BULK_BYTES else self.store
-            write = partial(obstore.put_async, store, path, content, mode=mode)
+            write = partial(put_bytes, store, path, content, mode)
         else:
             write_file = partial(
                 self.folder.write, path, (content,), overwrite=mode == "overwrite", is_durable=is_durable
