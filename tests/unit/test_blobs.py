@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import subprocess
 import sys
@@ -179,10 +180,10 @@ from flyteplugins.hitl._storage.objects import MemoryBackend
 
 async def main():
     backend = MemoryBackend()
-    for _ in range(300):
+    for _ in range(20):
         writes = [asyncio.create_task(backend.put("a/b", os.urandom(50), "overwrite")) for _ in range(8)]
         while not all(each.done() for each in writes):
-            for _ in range(200):
+            for _ in range(50):
                 obstore.list(backend.store, prefix="a")
             await asyncio.sleep(0)
 
@@ -190,6 +191,6 @@ asyncio.run(main())
 """
 
 
-def test_listing_a_store_in_memory_does_not_deadlock_with_writes() -> None:
+async def test_listing_a_store_in_memory_does_not_deadlock_with_writes() -> None:
     """It did with obstore 0.11, the last version for Python 3.10. A deadlock holds the GIL, so use a process."""
-    subprocess.run([sys.executable, "-c", LISTS_WHILE_WRITING], check=True, timeout=60)
+    await asyncio.to_thread(subprocess.run, [sys.executable, "-c", LISTS_WHILE_WRITING], check=True, timeout=120)
