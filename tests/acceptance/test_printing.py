@@ -140,14 +140,7 @@ def test_an_answer_cannot_break_the_log_of_a_local_run(tmp_path: Path) -> None:
     """Rich would raise an error for this tag. In a notebook, others run JavaScript."""
     script = tmp_path / "script.py"
     script.write_text(REPEATS_AN_ANSWER)
-    done = subprocess.run(
-        [sys.executable, script],
-        env=clean_environment(tmp_path),
-        cwd=tmp_path,
-        capture_output=True,
-        text=True,
-        timeout=LIMIT_SECONDS,
-    )
+    done = run_python(script, environment=clean_environment(tmp_path), folder=tmp_path)
 
     assert "Result: KeyError" in done.stdout
     assert "Looking up [/account]" in done.stdout
