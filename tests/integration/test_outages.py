@@ -24,7 +24,7 @@ from flyteplugins.hitl.errors import AppUnavailable, StoreUnavailable
 from tests.support.cli import COMMAND
 from tests.support.flyte_backend import AppService, flyte_backend
 from tests.support.fork_server import run_python
-from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, fault_proxy, matching
+from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, Headers, fault_proxy, matching
 from tests.support.stores import RunningStore, open_store, use_env
 from tests.support.task_contexts import entered, task_context
 from tests.support.time_limits import shorten
@@ -239,6 +239,31 @@ async def test_a_restart_finds_many_questions_if_one_server_sends_a_maintenance_
     proxy.fail(
         lambda *request: matching("GET", "/requests/")(*request) and next(calls) % 5 == 0, MAINTENANCE_PAGE, times=10**6
     )
+    with entered(task_context(tmp_path)):
+        event = await hitl.new_event.aio("pay", bool)
+
+    assert event.request_id == earlier[0].request_id
+
+
+async def test_a_restart_finds_many_questions_if_the_store_never_sends_all_of_them_in_one_try(
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "20")
+    with entered(task_context(tmp_path)):
+        earlier = [await hitl.new_event.aio("pay", bool) for _ in range(4)]
+    allowed = 0
+
+    def is_over_limit(method: str, path: str, headers: Headers) -> bool:
+        nonlocal allowed
+        if "list-type" in path:
+            allowed = 2  # Each try begins with a listing.
+        elif method == "GET" and "/requests/" in path:
+            allowed -= 1
+            return allowed < 0
+        return False
+
+    shorten(monkeypatch, store_call=2)
+    proxy.fail(is_over_limit, Fault.status(503), times=10**6)
     with entered(task_context(tmp_path)):
         event = await hitl.new_event.aio("pay", bool)
 

@@ -63,7 +63,7 @@ class TestPlaces:
 def test_concurrent_callers_share_one_lookup() -> None:
     history, calls, found = RequestHistory(), list[int](), list[OriginRequests]()
 
-    async def look_up() -> Sequence[Request]:
+    async def look_up(_: object) -> Sequence[Request]:
         calls.append(1)
         await asyncio.sleep(0.05)
         return [request("a")]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 
 from .._core.concurrency import Once, gather_limited
@@ -33,24 +34,26 @@ def was_abandoned(response: Response | None) -> bool:
     return response is not None and (response.status == "replaced" or response.channel is Channel.RUN_ENDED)
 
 
-async def list_requests(store: Store, origin_id: str | None = None) -> list[Request]:
-    """All requests of a store or of one origin, the oldest first. Damaged records are skipped."""
+async def list_requests(store: Store, origin_id: str, found: dict[str, Request]) -> list[Request]:
+    """All requests of an origin, the oldest first. Damaged records are skipped.
 
-    async def read(path: str) -> Request | None:
-        try:
+    Args:
+        found: Collects the requests by path. After a failure, pass it again to continue instead of starting over.
+    """
+
+    async def read(path: str) -> None:
+        with suppress(DamagedRecord):
             request = await retry_if_refused(partial(store.read_expected, path, Request))
-        except DamagedRecord:
-            return None
-        # Someone may have copied a record within its folder.
-        return request if request is not None and request_path(request.request_id) == path else None
+            # Someone may have copied a record within its folder.
+            if request is not None and request_path(request.request_id) == path:
+                found[path] = request
 
-    folder = _FOLDER if origin_id is None else f"{_FOLDER}/{origin_id}"
-    sizes = await store.sizes(folder)
-    found = await gather_limited((read(path) for path in sizes if sizes[path] <= LARGE_BYTES), _READS_AT_ONCE)
+    sizes = await store.sizes(f"{_FOLDER}/{origin_id}")
+    unread = [path for path in sizes if path not in found]
+    await gather_limited((read(path) for path in unread if sizes[path] <= LARGE_BYTES), _READS_AT_ONCE)
     # On a slow connection, many large reads at once would all time out.
-    found += await gather_limited((read(path) for path in sizes if sizes[path] > LARGE_BYTES), 2)
-    requests = [request for request in found if request is not None]
-    return sorted(requests, key=lambda request: (request.created_at, request.request_id))
+    await gather_limited((read(path) for path in unread if sizes[path] > LARGE_BYTES), 2)
+    return sorted(found.values(), key=lambda request: (request.created_at, request.request_id))
 
 
 class RequestHistory:
@@ -61,12 +64,15 @@ class RequestHistory:
 
     def __init__(self) -> None:
         self._origins: dict[str, Once[OriginRequests]] = {}
+        self._found: dict[str, dict[str, Request]] = {}
 
-    async def of(self, origin_id: str, look_up: Callable[[], Awaitable[Iterable[Request]]]) -> OriginRequests:
+    async def of(
+        self, origin_id: str, look_up: Callable[[dict[str, Request]], Awaitable[Iterable[Request]]]
+    ) -> OriginRequests:
         """The requests of one origin. The first caller looks them up in the store, and the others wait for it."""
 
         async def find() -> OriginRequests:
-            return OriginRequests(await look_up())
+            return OriginRequests(await look_up(self._found.setdefault(origin_id, {})))
 
         return await self._origins.setdefault(origin_id, Once()).get(find)
 

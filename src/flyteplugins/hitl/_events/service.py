@@ -139,7 +139,7 @@ class Service:
         fingerprint = fingerprint or question.fingerprint()
         links = await self.links()
         origin_id = links.origin_id(origin.to_bytes())
-        known = await (earlier or RequestHistory()).of(origin_id, lambda: self.requests_of(origin))
+        known = await (earlier or RequestHistory()).of(origin_id, partial(self.requests_of, origin))
         process = process_lock() if self.locks_process and origin.is_unique_to_process() else None
         abandoned: str | None = None
         for generation in itertools.count():
@@ -236,12 +236,13 @@ class Service:
 
         return await self._reads.setdefault(request_id, Once()).get(read)
 
-    async def requests_of(self, origin: Origin) -> list[Request]:
-        """All requests of an origin, the oldest first."""
+    async def requests_of(self, origin: Origin, found: dict[str, Request] | None = None) -> list[Request]:
+        """All requests of an origin, the oldest first. See `list_requests` for `found`."""
         links = await self.links()
+        origin_id = links.origin_id(origin.to_bytes())
         return [
             request
-            for request in await list_requests(self.store, links.origin_id(origin.to_bytes()))
+            for request in await list_requests(self.store, origin_id, {} if found is None else found)
             if request.origin == origin and request.response_path == links.response_path(request.request_id)
         ]
 
