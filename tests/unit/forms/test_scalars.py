@@ -153,7 +153,9 @@ def test_email_addresses() -> None:
 
 def test_email_addresses_only_have_characters_that_every_python_knows() -> None:
     assert AnswerForm(EmailStr).parse_text("jörg.张.അവൻ@пример.рф") == "jörg.张.അവൻ@пример.рф"
-    assert "isn't supported" in AnswerForm(EmailStr).errors("ada🫠@example.org")[""]
+    # This emoji is old enough for every Python, so only our own check rejects it.
+    assert "isn't supported" in AnswerForm(EmailStr).errors("ada😀@example.org")[""]
+    assert AnswerForm(EmailStr).errors("ada🫠@example.org")
 
 
 class Account(BaseModel):
