@@ -23,7 +23,6 @@ from flyte.io import File
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import StoreUnavailable
 from tests.support.cli import COMMAND, cli_environment
-from tests.support.pages import Page
 
 pytestmark = pytest.mark.asyncio
 
@@ -235,24 +234,24 @@ async def test_a_question_is_found_again_on_a_disk_without_inodes(store: Path, m
     assert (await asyncio.wait_for(asking, WAIT_SECONDS)).request_id == before.request_id
 
 
-@pytest.mark.parametrize(("free", "is_link"), [(2**29, True), (2**31, False)])
-async def test_showing_an_upload_needs_no_more_space_on_an_almost_full_disk(
-    free: int, is_link: bool, store: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("uploaded_gib", "status"), [(1, 201), (3, 429)])
+async def test_uploads_leave_room_for_a_copy_of_themselves(
+    uploaded_gib: int, status: int, store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Otherwise, someone could fill the disk despite their question's share of it."""
+    """Otherwise, a workflow that shows them would fill the disk."""
     event = await hitl.new_event.aio("upload", data_type=File)
-    form = Page(await form_text(event))
-    async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
-        files = {"value": ("data.bin", b"\0content")}
-        assert (await client.post(urljoin(event.form_url, form.action), data=form.fields, files=files)).is_redirect
-    upload = await asyncio.wait_for(event.wait.aio(), WAIT_SECONDS)
-
-    usage = shutil.disk_usage(store)._replace(free=free)
+    earlier = store / "uploads" / event.request_id / "earlier"
+    earlier.parent.mkdir(parents=True)
+    earlier.touch()
+    os.truncate(earlier, uploaded_gib * 2**30)  # A sparse file takes no space.
+    usage = shutil.disk_usage(store)._replace(free=4 * 2**30)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
-    await hitl.new_event.aio("check", data_type=bool, show=upload)
 
-    [attachment] = (store / "attachments").iterdir()
-    assert attachment.samefile(upload.path) is is_link
+    async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
+        address = urljoin(event.form_url, f"/upload/{event.request_id}")
+        reply = await client.post(address, params={"response_path": event.response_path}, content=b"more")
+
+    assert reply.status_code == status
 
 
 KILLED = """

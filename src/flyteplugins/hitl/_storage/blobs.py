@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -178,10 +177,6 @@ class Blobs:
             ChangedWhileRead: Something writes to the file.
         """
         digest, size = await in_thread(_measure, content, is_slow=True)
-        if isinstance(content, Path) and (folder := self.store.backend.folder) is not None:
-            # A copy of an upload wouldn't count toward its question's share of the disk.
-            with suppress(OSError):  # Without a link, `put` copies the file.
-                await in_daemon_thread(folder.link_if_low, content, _path(digest))
         async with (_large_attachment_slots if size > _LARGE_BYTES else _attachment_slots).acquire():
             await self._objects.put(_path(digest), _verified_chunks(content, digest), size)
         return digest, size
