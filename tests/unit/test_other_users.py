@@ -19,12 +19,13 @@ import httpx
 import pytest
 
 from flyteplugins.hitl import show
-from flyteplugins.hitl._flyte.endpoint import ServerKind, probe
+from flyteplugins.hitl._events.links import Links
+from flyteplugins.hitl._flyte.endpoint import ServerKind, is_script_app, probe
 from flyteplugins.hitl.app import embedded, ports
 from tests.support.cli import hitl
 from tests.support.processes import free_port
 from tests.support.sites import local_app
-from tests.support.stub_servers import endless_server
+from tests.support.stub_servers import endless_server, redirect_server
 
 
 def give_to_stranger(client: socket.socket, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -103,6 +104,25 @@ def test_a_script_avoids_a_port_from_which_a_browser_has_an_unread_reply(
                 accepted.sendall(reply)
             app.restart()
         assert (app.port == port) is is_reused
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the queues of connections.")
+def test_an_unread_reply_is_found_even_if_the_table_of_all_sockets_skips_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another user can make the kernel skip a line, by closing a socket between two reads of the table."""
+    monkeypatch.setattr(ports, "_sockets", lambda: iter(()))
+    with socket.create_server((ports.LOOPBACK, 0), reuse_port=True) as planter, socket.socket() as browser:
+        port = planter.getsockname()[1]
+        browser.connect((ports.LOOPBACK, port))
+        with planter, planter.accept()[0] as accepted:
+            accepted.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+        listener, reserved = ports.take_port(port)
+        with listener, reserved:
+            assert listener.getsockname()[1] != port
+
+
+def test_a_reply_with_an_invalid_redirect_does_not_crash_the_search_for_an_app() -> None:
+    with redirect_server(lambda path: "http:x") as address:
+        assert not asyncio.run(is_script_app(int(address.rpartition(":")[2]), Links("00" * 32)))
 
 
 def test_other_users_cannot_steer_a_new_script_to_a_port() -> None:

@@ -31,6 +31,7 @@ _PROBE_SECONDS = 5.0
 _READY_SECONDS = 10.0
 """Timeout for an app that checks its store first."""
 
+_FETCH_ERRORS = (OSError, ValueError, httpx.HTTPError, httpx.InvalidURL)
 _HEALTH = "/health"
 _MAX_HOST = 253
 _MAX_REPLY_BYTES = 64 * 1024
@@ -76,7 +77,7 @@ async def probe(address: str, seconds: float = _PROBE_SECONDS) -> ProbeResult:
             redirects_to = _redirect_target(str(reply.next_request.url), address)
         if redirects_to:
             reply = await _fetch(f"{redirects_to}{_HEALTH}", seconds)
-    except (OSError, ValueError, httpx.HTTPError, httpx.InvalidURL) as error:
+    except _FETCH_ERRORS as error:
         return ProbeResult(kind=ServerKind.NOBODY, detail=_reason(error))
     health = _json(reply)
     if reply.status_code != 200 or health.get("status") != "healthy" or not {"version", "instance"} <= set(health):
@@ -89,7 +90,7 @@ async def probe(address: str, seconds: float = _PROBE_SECONDS) -> ProbeResult:
 async def _with_store(address: str) -> ProbeResult:
     try:
         reply = await _fetch(f"{address}/ready", _READY_SECONDS)
-    except (OSError, ValueError, httpx.HTTPError) as error:
+    except _FETCH_ERRORS as error:
         return ProbeResult(kind=ServerKind.OURS, store_problem=f"It didn't say why ({_reason(error)}).")
     content = _json(reply)
     if reply.status_code == 200 and isinstance(content.get("store"), str):
@@ -109,7 +110,7 @@ async def is_script_app(port: int, links: Links) -> bool:
     query = urlencode({"scope": ALL_RUNS, "key": derive_key(key, STATE), "challenge": challenge})
     try:
         reply = await _fetch(f"http://127.0.0.1:{port}/inbox/state?{query}", _PROBE_SECONDS)
-    except (OSError, ValueError, httpx.HTTPError):
+    except _FETCH_ERRORS:
         return False
     return _json(reply).get("proof") == derive_key(proof_key(key, port), challenge)
 

@@ -23,7 +23,12 @@ _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
 """On Linux, a socket that is bound to another address can still take connections to `[::1]`."""
 
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
+_CLOSE_WAIT = 8
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
+_DUMP = 0x301  # `NLM_F_REQUEST | NLM_F_DUMP`.
+
+_MAX_FOREIGN_CLIENTS = 8
+"""With 16 connections to a port, another user could split the kernel's list of them into parts, and hide one."""
 
 
 def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
@@ -123,11 +128,8 @@ def owner_of(local: tuple[str, int], remote: tuple[str, int], state: int) -> int
     # See sock_diag(7) for `nlmsghdr`, `inet_diag_req_v2` and `inet_diag_msg`.
     ends = struct.pack("!HH16s16s", local[1], remote[1], socket.inet_aton(local[0]), socket.inet_aton(remote[0]))
     query = struct.pack("=IHH8xBB2xi36s4xq", 72, _SOCK_DIAG, 1, socket.AF_INET, socket.IPPROTO_TCP, -1, ends, -1)
-    if sys.platform == "linux" and "WSL_DISTRO_NAME" not in os.environ:
-        with (
-            suppress(OSError, struct.error),
-            socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_DIAG) as kernel,
-        ):
+    if "WSL_DISTRO_NAME" not in os.environ:
+        with suppress(OSError, struct.error), _netlink() as kernel:
             kernel.send(query)
             kind, found, user = struct.unpack_from("=4xH11xB62xI", kernel.recv(4096, socket.MSG_DONTWAIT))
             return int(user) if (kind, found) == (_SOCK_DIAG, state) else None
@@ -161,9 +163,46 @@ def _has_foreign_sockets(port: int) -> bool:
 
 
 def _has_unread_reply(port: int) -> bool:
-    """Whether a client hasn't read what a server on a port has sent. Chromium would take it as its next reply."""
-    # Both ends of a local connection have the same address. Its end counts as one byte.
-    return any(remote == f"{local[:-4]}{port:04X}" and unread > 1 for local, remote, _, unread, _ in _sockets())
+    """Whether a client may have unread data from a server on a port. Chromium would take it as its next reply."""
+    try:
+        clients = [each for host in (LOOPBACK, "::1") for each in _clients_of(host, port)]
+    except OSError:
+        # Both ends of a local connection have the same address.
+        return any(remote == f"{local[:-4]}{port:04X}" and unread > 1 for local, remote, _, unread, _ in _sockets())
+    is_unread = any(unread > 1 for unread, _ in clients)  # The end of a connection counts as one byte.
+    return is_unread or sum(user != os.getuid() for _, user in clients) > _MAX_FOREIGN_CLIENTS
+
+
+def _clients_of(host: str, port: int) -> Iterator[tuple[int, int]]:
+    """Yields the unread bytes and the user of each connection to an address. Raises `OSError` if it's unsupported.
+
+    The kernel sends long lists in parts, and another user can make it skip a socket between two parts. So this asks
+    for a short list instead of reading `_sockets`.
+    """
+    # See linux/inet_diag.h for `inet_diag_bc_op` and `inet_diag_hostcond`, which make up the filter.
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    address = socket.inet_pton(family, host)
+    size, states = 12 + len(address), 1 << ESTABLISHED | 1 << _CLOSE_WAIT
+    only = struct.pack("=HH BBH BB2xi", size + 4, 1, 8, size, size + 4, family, 8 * len(address), port) + address
+    query = struct.pack("=IHH8x BB2xI48x", 72 + len(only), _SOCK_DIAG, _DUMP, family, socket.IPPROTO_TCP, states)
+    with _netlink() as kernel:
+        kernel.send(query + only)
+        reply = b""
+        while True:
+            reply = reply or kernel.recv(65536, socket.MSG_DONTWAIT)
+            length, kind, status = struct.unpack_from("=IH10xi", reply)
+            if kind != _SOCK_DIAG:
+                break
+            yield struct.unpack_from("=72xI4xI", reply)
+            reply = reply[length:]
+    if status:
+        raise OSError(-status, os.strerror(-status))
+
+
+def _netlink() -> socket.socket:
+    if sys.platform != "linux":
+        raise OSError("Only Linux has netlink.")
+    return socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_DIAG)
 
 
 def _sockets() -> Iterator[tuple[str, str, int, int, int]]:
