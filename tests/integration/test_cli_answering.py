@@ -5,6 +5,7 @@ from __future__ import annotations
 import getpass
 import json
 import os
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -20,6 +21,7 @@ from tests.support.pages import Page
 from tests.support.proxies import fault_proxy
 from tests.support.sites import Asker, Question, local_app
 from tests.support.stores import RunningStore, read_objects
+from tests.support.task_contexts import entered, task_context
 
 pytestmark = pytest.mark.slow
 
@@ -198,6 +200,29 @@ def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
     (requires_approval(first_call, when=lambda: False) if is_nested else first_call)()
     assert "declined" in requires_approval(pay, on_asked=answer)(5000)
     assert ["may be new to you" in each for each in errors] == [True, True]
+
+
+def test_a_name_does_not_approve_the_call_after_one_that_timed_out_while_its_task_was_down(
+    local_store: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
+    errors: list[str] = []
+
+    def answer(event: Event[Any]) -> None:
+        errors.append(hitl("answer", "pay", "yes", store=local_store).errors)
+        hitl("answer", event.request_id, "no", store=local_store)
+
+    def pay(amount: int) -> str:
+        return "Paid"
+
+    with entered(task_context(tmp_path)):
+        requires_approval(pay, timeout_seconds=0.01)(5)
+    for folder in ("responses", "closed"):  # As if the task had been killed while it waited.
+        shutil.rmtree(Path(local_store, folder))
+    with entered(task_context(tmp_path)):
+        assert "declined" in requires_approval(pay, on_asked=answer)(5000)
+
+    assert "may be new to you" in errors[0]
 
 
 def test_a_long_argument_does_not_hide_the_rest_of_an_outcome(
