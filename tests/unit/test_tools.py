@@ -290,6 +290,36 @@ def test_calls_without_a_key_are_separate() -> None:
         assert [bank.refund(account, 1) for account in "AB"] == ["Refund 1", "Refund 2"]
 
 
+def fail_and_retry(bank: Bank, failures: int) -> str:
+    bank.is_down = True
+    for _ in range(failures):
+        with pytest.raises(ConnectionError):
+            bank.refund("A", 900)
+    bank.is_down = False
+    return bank.refund("A", 900)
+
+
+@pytest.mark.parametrize("failures", [1, 3])
+def test_a_restart_finds_the_retry_of_a_failed_call_and_does_not_use_it_twice(failures: int, attempt: Attempt) -> None:
+    bank = Bank(when=lambda **_: False)
+    with answers({"refund": True}) as asked:
+        with attempt():
+            result = fail_and_retry(bank, failures)
+        with attempt():
+            assert (bank.refund("A", 900), len(asked)) == (result, 0)
+            assert bank.refund("A", 900) == f"Refund {failures + 2}"
+    assert [AGAIN in each.prompt for each in asked] == [True]
+
+
+def test_a_restart_keeps_the_answer_to_the_retry_of_a_failed_call(attempt: Attempt) -> None:
+    bank = Bank()
+    with answers({"refund": in_turn(True, declined("It's down."))}):
+        with attempt():
+            assert "It's down." in fail_and_retry(bank, 1)
+        with attempt():
+            assert "It's down." in bank.refund("A", 900)
+
+
 def test_a_failed_call_is_offered_again_with_its_edits(attempt: Attempt) -> None:
     bank = Bank()
     bank.is_down = True
@@ -943,6 +973,23 @@ def test_a_repeat_needs_a_person_if_flyte_failed_inside_the_tool(
         for _ in range(2):
             with suppress(OSError):
                 pay(5)
+    assert paid == [5]
+
+
+@pytest.mark.asyncio
+async def test_a_repeat_needs_a_person_after_a_timeout_inside_the_tool(attempt: Attempt) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False)
+    async def pay(amount: int) -> None:
+        paid.append(amount)
+        await asyncio.wait_for(asyncio.Event().wait(), 0.01)
+
+    with answers({"pay": False}), attempt():
+        with pytest.raises(asyncio.TimeoutError):
+            await pay(5)
+        with pytest.raises(hitl.Declined, match="may have run already"):
+            await pay(5)
     assert paid == [5]
 
 

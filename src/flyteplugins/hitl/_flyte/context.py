@@ -59,10 +59,14 @@ _SCRIPT_ORIGIN = Origin(run=f"{SCRIPT}-{secrets.token_hex(4)}", action=SCRIPT)
 
 
 class CallPlace(NamedTuple):
-    """The number of a tool call among the identical calls of its origin."""
+    """The number of a tool call among the identical calls of its origin, and how often the tool has failed in it."""
 
     number: int
     origin: Origin
+    failures: int = 0
+
+    def after_failure(self) -> CallPlace:
+        return self._replace(failures=self.failures + 1)
 
 
 @dataclass
@@ -75,7 +79,7 @@ class Attempt:
         unsent_attachments: The `show=` values of failed questions. Kept so that Python doesn't reuse their `id()`.
         seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
-        unfinished_calls: The tool calls that a retry can take over, by enclosing block and hash.
+        unfinished_calls: The tool calls that a retry can take over, by enclosing block or action, and by hash.
         nonce: Identifies the records that this attempt wrote.
     """
 

@@ -56,13 +56,14 @@ class ToolCall:
     A call's ID comes from its arguments and its number among the identical calls of this attempt, so a restarted agent
     finds the records of its earlier calls. Two rules cover an agent that retries a call:
 
-    1. A call that ends without an answer, a result or a start leaves its number to the next identical call.
+    1. A call that ends without a result or a person's refusal leaves its number to the next identical call. If the
+       tool had started, that retry gets its own ID and records, and a restart skips ahead to it.
     2. A restarted agent may replay both the call and its retry. So if rule 1 applied to a call in an earlier attempt,
        each new identical call after it needs a person, who is warned.
 
     The records of a call:
 
-    - `retried`: the call left its number to a retry.
+    - `retried`: the call left its number to a retry, or is the retry of one that failed.
     - `asked`: a person was asked, so no rule may approve the call anymore.
     - `warned`: the question says that the call may have run already.
     - `start.N` and `result`: the tool was started for the Nth time, and has finished.
@@ -90,12 +91,9 @@ class ToolCall:
         protect_flyte_log()  # Even a recorded result may contain a person's text.
         self._content, self._enclosing = self._digest(self._proposed), context.enclosing_block.get()
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
-        try:  # Another thread could take the last one after a check.
-            retried = self._attempt.unfinished_calls.get((self._enclosing, self._content), []).pop()
-        except IndexError:
-            retried = None
-        self._is_retry = retried is not None
         origin = context.within_block(self._caller)
+        retried = self._take_number(self._enclosing) or self._take_number(origin.action)
+        self._is_retry = retried is not None
         self._place = retried or context.CallPlace(self._attempt.count(origin.action, self._content), origin)
         self._origin = self._place.origin  # The retry of a traced tool is another action.
 
@@ -117,7 +115,11 @@ class ToolCall:
             if self._is_retry:
                 was_retried = not await self._record_retry()
             else:
-                was_retried = await self._read(f"{self._numbered_id}/retried", Record) is not None
+                was_retried = await self._has_retry(self._place)
+            while was_retried and await self._has_retry(self._place.after_failure()):
+                self._attempt.seen_calls.add(self._numbered_id)
+                self._attempt.uncertain_calls.add(self._content)
+                self._place = self._place.after_failure()
             await self._prepare()
             was_retried &= self._id == self._numbered_id  # With a key, the number doesn't matter.
             may_run = await self._claim()
@@ -127,7 +129,10 @@ class ToolCall:
                 # If the model tries again, no rule may let that call through.
                 self._attempt.uncertain_calls.add(self._content)
             if not is_answer:
-                await self._leave_number(error)
+                self._leave_number(self._place, self._enclosing)
+                # After a cancellation or a store error, there is no time to write this, so the retry does it.
+                if isinstance(error, Exception) and not isinstance(error, StoreError):
+                    await self._record_retry()
             raise
         if was_retried:
             self._attempt.uncertain_calls.add(self._content)
@@ -142,7 +147,7 @@ class ToolCall:
             self._origin = context.without_trace(self._caller)
         self._id = self._numbered_id if key is None else self._links.call_id(self._digest(self._origin, key))
         self._attempt.seen_calls.add(self._id)
-        identity = (self._content, self._place.number) if key is None else key
+        identity = (self._content, self._place.number, self._place.failures) if key is None else key
         self._label = self._links.call_id(self._digest(self._enclosing, identity))[:10]
 
     async def _may_repeat_a_call_elsewhere(self) -> bool:
@@ -172,21 +177,30 @@ class ToolCall:
 
         return not await self._retry(call_ids) <= self._attempt.seen_calls
 
-    async def _leave_number(self, error: BaseException) -> None:
-        unfinished = self._attempt.unfinished_calls.setdefault((self._enclosing, self._content), [])
-        bisect.insort(unfinished, self._place, key=lambda place: -place.number)  # The lowest number goes first.
-        # After a cancellation or a store error, there is no time to write this, so the retry does it.
-        if isinstance(error, Exception) and not isinstance(error, StoreError):
-            await self._record_retry()
+    def _leave_number(self, place: context.CallPlace, scope: str) -> None:
+        unfinished = self._attempt.unfinished_calls.setdefault((scope, self._content), [])
+        bisect.insort(unfinished, place, key=lambda each: -each.number)  # The lowest number goes first.
+
+    def _take_number(self, scope: str) -> context.CallPlace | None:
+        with contextlib.suppress(IndexError):  # Another thread could take the last one after a check.
+            return self._attempt.unfinished_calls.get((scope, self._content), []).pop()
+        return None
 
     async def _record_retry(self) -> bool:
-        """Creates the `retried` record. Returns whether this attempt wrote it."""
-        record, _ = await self._create(f"{self._numbered_id}/retried", Record(nonce=self._attempt.nonce))
+        """Creates the `retried` record, for the first try too. Returns whether this attempt wrote this try's."""
+        for place in dict.fromkeys((self._place._replace(failures=0), self._place)):
+            record, _ = await self._create(f"{self._id_of(place)}/retried", Record(nonce=self._attempt.nonce))
         return record.nonce == self._attempt.nonce
+
+    async def _has_retry(self, place: context.CallPlace) -> bool:
+        return await self._read(f"{self._id_of(place)}/retried", Record) is not None
 
     @property
     def _numbered_id(self) -> str:
-        return self._links.call_id(self._digest(self._place.origin, (self._content, self._place.number)))
+        return self._id_of(self._place)
+
+    def _id_of(self, place: context.CallPlace) -> str:
+        return self._links.call_id(self._digest(place.origin, (self._content, place.number, place.failures)))
 
     async def _has(self, name: str) -> bool:
         return await self._read(f"{self._id}/{name}", Record) is not None
@@ -197,19 +211,19 @@ class ToolCall:
         try:
             with context.skippable_block(self._tool.name, self._label):
                 yield
-        except (asyncio.CancelledError, KeyboardInterrupt):
-            self._attempt.uncertain_calls.add(self._content)
-            raise
-        except Exception as error:
-            if self._may_have_worked(error):
+        except BaseException as error:
+            if not isinstance(error, Exception) or self._may_have_worked(error):
                 self._attempt.uncertain_calls.add(self._content)
+            if self._id == self._numbered_id:
+                # Only within its action: after a restart, Flyte may replay the error of a trace, and skip this call.
+                self._leave_number(self._place.after_failure(), self._origin.action)
             raise
 
     def _may_have_worked(self, error: Exception) -> bool:
         """Whether the tool may have succeeded despite an error.
 
         A task or trace can fail after its function has returned, such as when Flyte stores the result. It may be the
-        tool itself, or a step inside it.
+        tool itself, or a step inside it. A timeout inside the tool hides what it has interrupted.
         """
         code = getattr(inspect.unwrap(self._tool.function), "__code__", None)
         frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
@@ -219,7 +233,7 @@ class ToolCall:
         causes = list(_causes(error, {id(error)}))
         inside += (frame for each in causes for frame, _ in traceback.walk_tb(each.__traceback__))
         is_from_flyte = any(frame.f_globals.get("__name__", "").partition(".")[0] == "flyte" for frame in inside)
-        return is_from_flyte or any(isinstance(each, StoreError) for each in (error, *causes))
+        return is_from_flyte or any(isinstance(each, (StoreError, asyncio.CancelledError)) for each in (error, *causes))
 
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
