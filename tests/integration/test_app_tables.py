@@ -137,6 +137,13 @@ def test_closed_page_lists_the_changes(site: Site) -> None:
     assert "<b>" not in page
 
 
+def test_malformed_changes_to_a_closed_table_are_not_a_server_error(site: Site) -> None:
+    link = ask(site)
+    site.send_json(link, {})
+
+    assert site.send_form(link, json.dumps({"edited": 5})).status_code == 409
+
+
 def test_reading_a_table_changes_nothing(site: Site) -> None:
     link = ask(site)
     before = snapshot(site)

@@ -115,6 +115,13 @@ def test_values_with_the_same_hash_are_rejected(data_type: Any, value: object) -
     assert "same hash" in AnswerForm(data_type).errors(value)[""]
 
 
+def test_only_text_keys_may_be_very_many() -> None:
+    """Numbers with different hashes can also be chosen to collide in a dict."""
+    value = {str(number): 1 for number in range(10_001)}
+    assert "more than 10,000 entries" in AnswerForm(dict[int, int]).errors(value)[""]
+    assert AnswerForm(dict[str, int]).parse_json(value) == value
+
+
 @pytest.mark.parametrize(
     ("data_type", "value"),
     [

@@ -73,6 +73,9 @@ _UNNAMED = "unnamed"
 _MAX_COLLISIONS = 64
 """Members of a set, or keys, with the same hash. Python compares all pairs of them, which can take minutes."""
 
+_MAX_PREDICTABLE_HASHES = 10_000
+"""Members of a set, or keys, that aren't text. With more, crafted ones would stop the workflow for seconds."""
+
 _AS_PYTHON: Mapping[str, Callable[[Any], Any]] = {
     "decimal": lambda text: text and Decimal(text),
     "uuid": lambda text: text and UUID(text),
@@ -540,6 +543,8 @@ def _hashables(item: FieldType, values: Iterable[JsonValue]) -> Sequence[object]
     hashables = [(str(hash(each)), each) for each in converted]
     if max(Counter(text for text, _ in hashables).values(), default=0) > _MAX_COLLISIONS:
         raise InvalidValue(f"More than {_MAX_COLLISIONS} entries are equal or have the same hash. Send fewer of them.")
+    if sum(not isinstance(each, str) for _, each in hashables) > _MAX_PREDICTABLE_HASHES:
+        raise InvalidValue(f"There are more than {_MAX_PREDICTABLE_HASHES:,} entries. Send fewer of them.")
     return hashables
 
 

@@ -24,7 +24,7 @@ from .._storage.records import Frozen
 from .._text import first_line, short_repr, truncate, type_of
 from ..errors import DamagedRecord, InvalidParameter
 from .answer_spec import AnswerSpec, ProvidedValue
-from .containers import members_of
+from .containers import items_of, members_of
 from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair, field_type_of
 from .form import Rows
 from .python_types import OPEN_A_FRAME
@@ -513,7 +513,7 @@ class FrameType(FieldType):
     def format(self, value: JsonValue) -> FormattedValue:
         """Counts the changes, as in “3 cells changed, 1 row added”."""
         words = (("edited", "cell", "changed"), ("added", "row", "added"), ("removed", "row", "removed"))
-        counts = ((len(members_of(value).get(name) or ()), noun, verb) for name, noun, verb in words)
+        counts = ((len(items_of(members_of(value).get(name))), noun, verb) for name, noun, verb in words)
         parts = [f"{count:,} {noun}{'s' * (count != 1)} {verb}" for count, noun, verb in counts if count]
         return FormattedValue(text=", ".join(parts) or "nothing changed")
 
