@@ -320,6 +320,27 @@ def test_a_restart_keeps_the_answer_to_the_retry_of_a_failed_call(attempt: Attem
             assert "It's down." in bank.refund("A", 900)
 
 
+def test_a_call_after_a_failure_needs_a_person_if_it_may_be_an_earlier_one(attempt: Attempt) -> None:
+    runs: list[int] = []
+
+    @hitl.requires_approval(when=lambda: False)
+    def pay() -> object:
+        runs.append(1)
+        if len(runs) == 3:
+            raise ConnectionError
+        return object()  # This can't be recorded.
+
+    with answers({"pay": in_turn(True, False)}):
+        with attempt():
+            pay()
+            pay()
+        with attempt():
+            with pytest.raises(ConnectionError):
+                pay()
+            with pytest.raises(hitl.Declined, match="may have run already"):
+                pay()
+
+
 def test_a_failed_call_is_offered_again_with_its_edits(attempt: Attempt) -> None:
     bank = Bank()
     bank.is_down = True

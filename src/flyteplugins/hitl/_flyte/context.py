@@ -59,7 +59,7 @@ _SCRIPT_ORIGIN = Origin(run=f"{SCRIPT}-{secrets.token_hex(4)}", action=SCRIPT)
 
 
 class CallPlace(NamedTuple):
-    """The number of a tool call among the identical calls of its origin, and how often the tool has failed in it."""
+    """The number of a tool call among the identical calls of its origin, and how many times it has failed."""
 
     number: int
     origin: Origin

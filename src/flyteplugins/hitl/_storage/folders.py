@@ -58,7 +58,8 @@ class LocalFolder:
         self._oldest_parent = root.parent
         self._synced_folders: set[Path] = set()
         self._unsynced_names: set[str] = set()
-        self._size_bounds: dict[str, int | None] = {}  # Upper bounds, so that not every write measures its folder.
+        # The last measured size plus this process's writes since, so that not every write measures its folder.
+        self._size_bounds: dict[str, int | None] = {}
         self._lookups = Slots(2)  # Each needs a thread, and one answer can name a thousand missing files.
 
     def open(self) -> LocalStore:
@@ -141,7 +142,7 @@ class LocalFolder:
     def is_over_share(self, path: str) -> bool:
         """Whether a folder takes up more than half as much space as is free. Call it before each write.
 
-        That leaves room for other questions even if the workflow copies the folder's files, such as to show them.
+        That leaves room for other questions even if the workflow copies the files to show them.
         """
         free = shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
         if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files:  # Not all disks limit inodes.

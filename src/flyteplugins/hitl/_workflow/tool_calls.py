@@ -116,7 +116,8 @@ class ToolCall:
                 was_retried = not await self._record_retry()
             else:
                 was_retried = await self._has_retry(self._place)
-            while was_retried and await self._has_retry(self._place.after_failure()):
+            while await self._has_retry(self._place.after_failure()):
+                was_retried = True
                 self._attempt.seen_calls.add(self._numbered_id)
                 self._attempt.uncertain_calls.add(self._content)
                 self._place = self._place.after_failure()
@@ -168,8 +169,9 @@ class ToolCall:
             listing = self._runtime.service.store.paths(self._path(folder).removesuffix(".json"))
             async with contextlib.aclosing(listing):
                 async for path in listing:
-                    if not is_nested and PurePosixPath(path).parent.name == "top":
-                        return found  # “top” sorts after “nested”, and those calls have their own numbers.
+                    # “top” sorts after “nested”. Those calls have their own numbers, but a retry may be one of them.
+                    if not (is_nested or self._is_retry) and PurePosixPath(path).parent.name == "top":
+                        return found
                     found.add(PurePosixPath(path).stem)
             if self._id not in found:  # A gateway's error page looks like an empty listing.
                 raise StoreUnavailable("The store didn't list a record that was just written. Check that it's up.")
@@ -187,9 +189,8 @@ class ToolCall:
         return None
 
     async def _record_retry(self) -> bool:
-        """Creates the `retried` record, for the first try too. Returns whether this attempt wrote this try's."""
-        for place in dict.fromkeys((self._place._replace(failures=0), self._place)):
-            record, _ = await self._create(f"{self._id_of(place)}/retried", Record(nonce=self._attempt.nonce))
+        """Creates the `retried` record. Returns whether this attempt wrote it."""
+        record, _ = await self._create(f"{self._numbered_id}/retried", Record(nonce=self._attempt.nonce))
         return record.nonce == self._attempt.nonce
 
     async def _has_retry(self, place: context.CallPlace) -> bool:
@@ -215,7 +216,7 @@ class ToolCall:
             if not isinstance(error, Exception) or self._may_have_worked(error):
                 self._attempt.uncertain_calls.add(self._content)
             if self._id == self._numbered_id:
-                # Only within its action: after a restart, Flyte may replay the error of a trace, and skip this call.
+                # Only a call in the same action may take over, because Flyte may replay a trace's error in its place.
                 self._leave_number(self._place.after_failure(), self._origin.action)
             raise
 
@@ -223,7 +224,7 @@ class ToolCall:
         """Whether the tool may have succeeded despite an error.
 
         A task or trace can fail after its function has returned, such as when Flyte stores the result. It may be the
-        tool itself, or a step inside it. A timeout inside the tool hides what it has interrupted.
+        tool itself, or a step inside it. And a step that a timeout has interrupted may still have succeeded.
         """
         code = getattr(inspect.unwrap(self._tool.function), "__code__", None)
         frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]

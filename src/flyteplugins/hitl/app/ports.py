@@ -25,6 +25,7 @@ _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
 _CLOSE_WAIT = 8
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
+_REQ_BYTECODE, _BC_D_COND = 1, 8  # `INET_DIAG_REQ_BYTECODE` and `INET_DIAG_BC_D_COND`: filter by destination.
 _DUMP = 0x301  # `NLM_F_REQUEST | NLM_F_DUMP`.
 
 _MAX_FOREIGN_CLIENTS = 8
@@ -165,11 +166,11 @@ def _has_foreign_sockets(port: int) -> bool:
 def _has_unread_reply(port: int) -> bool:
     """Whether a client may have unread data from a server on a port. Chromium would take it as its next reply."""
     try:
-        clients = [each for host in (LOOPBACK, "::1") for each in _clients_of(host, port)]
+        clients = [each for host in (LOOPBACK, "::1", f"::ffff:{LOOPBACK}") for each in _clients_of(host, port)]
     except OSError:
         # Both ends of a local connection have the same address.
         return any(remote == f"{local[:-4]}{port:04X}" and unread > 1 for local, remote, _, unread, _ in _sockets())
-    is_unread = any(unread > 1 for unread, _ in clients)  # The end of a connection counts as one byte.
+    is_unread = any(unread > 1 for unread, _ in clients)  # A FIN counts as one byte.
     return is_unread or sum(user != os.getuid() for _, user in clients) > _MAX_FOREIGN_CLIENTS
 
 
@@ -179,14 +180,15 @@ def _clients_of(host: str, port: int) -> Iterator[tuple[int, int]]:
     The kernel sends long lists in parts, and another user can make it skip a socket between two parts. So this asks
     for a short list instead of reading `_sockets`.
     """
-    # See linux/inet_diag.h for `inet_diag_bc_op` and `inet_diag_hostcond`, which make up the filter.
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     address = socket.inet_pton(family, host)
     size, states = 12 + len(address), 1 << ESTABLISHED | 1 << _CLOSE_WAIT
-    only = struct.pack("=HH BBH BB2xi", size + 4, 1, 8, size, size + 4, family, 8 * len(address), port) + address
-    query = struct.pack("=IHH8x BB2xI48x", 72 + len(only), _SOCK_DIAG, _DUMP, family, socket.IPPROTO_TCP, states)
+    # See linux/inet_diag.h for `inet_diag_bc_op` and `inet_diag_hostcond`.
+    condition = struct.pack("=BBH BB2xi", _BC_D_COND, size, size + 4, family, 8 * len(address), port) + address
+    bytecode = struct.pack("=HH", size + 4, _REQ_BYTECODE) + condition
+    query = struct.pack("=IHH8x BB2xI48x", 72 + len(bytecode), _SOCK_DIAG, _DUMP, family, socket.IPPROTO_TCP, states)
     with _netlink() as kernel:
-        kernel.send(query + only)
+        kernel.send(query + bytecode)
         reply = b""
         while True:
             reply = reply or kernel.recv(65536, socket.MSG_DONTWAIT)

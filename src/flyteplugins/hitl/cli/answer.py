@@ -140,7 +140,7 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
     # Calls inside traces, other tools and tasks have other origins.
     closed = closed_requests(session.service, _CLOSED_TO_CHECK, InboxFilter(scope=request.origin.run_id()))
     outcomes += [outcome async for each, outcome in closed if each.question.name == name][:1]
-    # Without an outcome, it has timed out while no task was waiting.
+    # A call without an outcome timed out while no task was waiting.
     if any(each is None or each.channel not in (Channel.CLI, Channel.TERMINAL) for each in outcomes):
         raise InvalidParameter(
             "An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
