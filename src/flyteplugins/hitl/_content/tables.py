@@ -98,7 +98,7 @@ def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
 
 
 _ESCAPE = "\uffff" if sys.version_info < (3, 11) else None
-"""Python 3.10 can only write a NUL to a CSV file if it may escape it. Text never contains this character."""
+"""Python 3.10 can only write a NUL to a CSV file if it may escape it. It doubles this one, which text rarely has."""
 
 
 def _write_csv(write: Callable[[BinaryIO], object], workspace: Workspace) -> Source:
