@@ -48,7 +48,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
                     raise
                 continue
             # Another user may have had the port since the last run, and browsers would reuse those connections.
-            if is_reserved and (port != preferred or not (_has_foreign_sockets(port) or _has_unread_reply(port))):
+            if is_reserved and not _has_unread_reply(port) and not (port == preferred and _has_foreign_sockets(port)):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
