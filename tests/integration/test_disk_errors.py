@@ -23,6 +23,7 @@ from flyte.io import File
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl.errors import StoreUnavailable
 from tests.support.cli import COMMAND, cli_environment
+from tests.support.pages import Page
 
 pytestmark = pytest.mark.asyncio
 
@@ -234,24 +235,57 @@ async def test_a_question_is_found_again_on_a_disk_without_inodes(store: Path, m
     assert (await asyncio.wait_for(asking, WAIT_SECONDS)).request_id == before.request_id
 
 
-@pytest.mark.parametrize(("uploaded_gib", "status"), [(1, 201), (3, 429)])
-async def test_uploads_leave_room_for_a_copy_of_themselves(
-    uploaded_gib: int, status: int, store: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("free", "is_link"), [(2**29, True), (2**31, False)])
+async def test_showing_an_upload_needs_no_more_space_on_an_almost_full_disk(
+    free: int, is_link: bool, store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Otherwise, a workflow that shows them would fill the disk."""
+    """Otherwise, someone could fill the disk despite their question's share of it."""
     event = await hitl.new_event.aio("upload", data_type=File)
-    earlier = store / "uploads" / event.request_id / "earlier"
-    earlier.parent.mkdir(parents=True)
-    earlier.touch()
-    os.truncate(earlier, uploaded_gib * 2**30)  # A sparse file takes no space.
-    usage = shutil.disk_usage(store)._replace(free=4 * 2**30)
+    form = Page(await form_text(event))
+    async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
+        files = {"value": ("data.bin", b"\0content")}
+        assert (await client.post(urljoin(event.form_url, form.action), data=form.fields, files=files)).is_redirect
+    upload = await asyncio.wait_for(event.wait.aio(), WAIT_SECONDS)
+
+    usage = shutil.disk_usage(store)._replace(free=free)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
+    await hitl.new_event.aio("check", data_type=bool, show=upload)
+
+    [attachment] = (store / "attachments").iterdir()
+    assert attachment.samefile(upload.path) is is_link
+
+
+async def test_uploads_that_are_shown_at_once_do_not_fill_the_disk(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await hitl.new_event.aio("first", data_type=bool)
+    uploads = [store / "uploads" / str(number) for number in range(8)]
+    uploads[0].parent.mkdir()
+    for upload in uploads:
+        upload.write_bytes(upload.name.encode().ljust(3 * 2**20, b"\0"))
+    usage = shutil.disk_usage(store)
+
+    def copies() -> int:
+        return sum(each.stat().st_nlink == 1 for each in store.glob("attachments/*") if "#" not in each.name)
+
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=2**30 + 2**22 - copies() * 3 * 2**20))
+    await asyncio.gather(*(hitl.new_event.aio("check", data_type=bool, show=each) for each in uploads))
+
+    assert copies() <= 4
+
+
+async def test_the_authors_own_file_is_copied_even_on_an_almost_full_disk(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await hitl.new_event.aio("first", data_type=bool)
+    (invoice := store / "invoice.txt").write_text("Pay 9000")
+    usage = shutil.disk_usage(store)._replace(free=2**29)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
 
-    async with httpx.AsyncClient(timeout=WAIT_SECONDS) as client:
-        address = urljoin(event.form_url, f"/upload/{event.request_id}")
-        reply = await client.post(address, params={"response_path": event.response_path}, content=b"more")
+    await hitl.new_event.aio("check", data_type=bool, show=invoice)
+    invoice.write_text("Pay 10")
 
-    assert reply.status_code == status
+    assert [each.read_text() for each in (store / "attachments").iterdir()] == ["Pay 9000"]
 
 
 KILLED = """

@@ -36,6 +36,7 @@ _NO_FULL_SYNC = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
 _NO_FOLDER_SYNC = (errno.EACCES, errno.EINVAL, errno.EBADF)
 """Errors from systems that can't sync a folder, such as Windows, and from parents that others own."""
 
+_LOW_DISK_BYTES = 1024 * 1024 * 1024
 _MAX_WRITE_BYTES = 16 * 1024 * 1024  # Room for the write after a check: the largest batch and its snapshot.
 _MIN_SHARE_BYTES = 4 * 1024 * 1024
 _MIN_FILE_BYTES = 16 * 1024  # Even empty files take up space: ext4 has one inode for this many bytes.
@@ -58,8 +59,6 @@ class LocalFolder:
         self._oldest_parent = root.parent
         self._synced_folders: set[Path] = set()
         self._unsynced_names: set[str] = set()
-        # The last measured size plus this process's writes since, so that not every write measures its folder.
-        self._size_bounds: dict[str, int | None] = {}
         self._lookups = Slots(2)  # Each needs a thread, and one answer can name a thousand missing files.
 
     def open(self) -> LocalStore:
@@ -116,6 +115,18 @@ class LocalFolder:
             self._sync_names(target.parent)
             self._unsynced_names.discard(path)
 
+    def link_if_low(self, file: Path, path: str) -> None:
+        """Hard-links an upload if a copy would take much of the free space. `confirm` makes the link durable.
+
+        A copy is better otherwise, because it doesn't change if someone edits the file.
+        """
+        source, free = file.resolve(), shutil.disk_usage(self.root).free
+        # With a wide margin, because other copies may be starting, too.
+        is_low = free < max(_LOW_DISK_BYTES, 8 * source.stat().st_size)
+        if is_low and source.is_relative_to(self.root.resolve() / "uploads"):
+            _create_parents(self.root / path, self._mode)
+            os.link(source, self.root / path)
+
     def may_be_lost(self, path: str) -> bool:
         """Whether a power loss may delete an existing file, as far as this process knows. See `confirm`."""
         return path in self._unsynced_names
@@ -140,18 +151,18 @@ class LocalFolder:
         self._unsynced_names.discard(path)
 
     def is_over_share(self, path: str) -> bool:
-        """Whether a folder takes up more than half as much space as is free. Call it before each write.
-
-        That leaves room for other questions even if the workflow copies the files to show them.
-        """
-        free = shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
+        """Whether the disk is almost full, and a folder takes up more space than is left."""
+        used, free = 0, shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
         if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files:  # Not all disks limit inodes.
             free = min(free, disk.f_favail * _MIN_FILE_BYTES)
-        share, used = max(free // 2, _MIN_SHARE_BYTES), self._size_bounds.get(path)
-        if used is None or used > share:
-            used = _size_of(self.root / path, limit=share)
-        self._size_bounds[path] = used + _MAX_WRITE_BYTES if used <= share else None
-        return used > share
+        if free >= _LOW_DISK_BYTES:
+            return False
+        for file in (self.root / path).rglob("*"):
+            with contextlib.suppress(FileNotFoundError):  # A temporary file.
+                used += max(file.stat().st_size, _MIN_FILE_BYTES)
+            if used > max(free, _MIN_SHARE_BYTES):
+                return True
+        return False
 
     async def is_folder(self, path: str) -> bool:
         async with self._lookups.acquire():
@@ -220,17 +231,6 @@ class TemporaryFile:
         descriptor, self._descriptor, self._is_finished = self._descriptor, None, True
         if descriptor is not None:
             os.close(descriptor)
-
-
-def _size_of(folder: Path, *, limit: int) -> int:
-    """The bytes that the files in a folder take up. It stops counting above the limit."""
-    size = 0
-    for file in folder.rglob("*"):
-        with contextlib.suppress(FileNotFoundError):  # A temporary file.
-            size += max(file.stat().st_size, _MIN_FILE_BYTES)
-        if size > limit:
-            break
-    return size
 
 
 def _temporary_name(file: Path) -> Path:

@@ -231,14 +231,14 @@ class Backend:
         """Keeps one question from filling a local store. Call it before writing a client's data to a folder.
 
         Raises:
-            TooManyRequests: The folder has used up its share of the disk.
+            TooManyRequests: The disk is almost full, and the folder takes up more space than is left.
         """
         if self.folder is None:
             return
         if await self.retry(partial(in_daemon_thread, self.folder.is_over_share, folder), "read", folder):
             raise TooManyRequests(
-                "This question has used up its share of the store's disk. Ask the app's operator to free up space, "
-                "then try again."
+                "The store's disk is almost full, and this question has used up its share. Ask the app's operator to "
+                "free up space, then try again."
             )
 
     async def head(self, path: str) -> ObjectMeta | None:
