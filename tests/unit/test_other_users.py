@@ -120,6 +120,21 @@ def test_an_unread_reply_is_found_even_if_the_table_of_all_sockets_skips_it(monk
             assert listener.getsockname()[1] != port
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has such connections.")
+def test_a_script_avoids_a_port_with_a_half_open_connection() -> None:
+    """Such a connection doesn't hold its port, but another user's listener may still get the browser's next request."""
+    port = free_port()
+    with socket.socket() as stranger, socket.socket() as browser:
+        stranger.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)
+        stranger.bind((ports.LOOPBACK, port))
+        stranger.listen()
+        browser.connect((ports.LOOPBACK, port))
+        stranger.close()
+        listener, reserved = ports.take_port(port)
+        with listener, reserved:
+            assert listener.getsockname()[1] != port
+
+
 def test_a_reply_with_an_invalid_redirect_does_not_crash_the_search_for_an_app() -> None:
     with redirect_server(lambda path: "http:x") as address:
         assert not asyncio.run(is_script_app(int(address.rpartition(":")[2]), Links("00" * 32)))

@@ -23,7 +23,8 @@ _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
 """On Linux, a socket that is bound to another address can still take connections to `[::1]`."""
 
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
-_CLOSE_WAIT = 8
+_SYN_SENT, _CLOSE_WAIT = 2, 8
+_CLIENT_STATES = (_SYN_SENT, ESTABLISHED, _CLOSE_WAIT)  # In all others, the client has closed its end.
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
 _REQ_BYTECODE, _BC_D_COND = 1, 8  # `INET_DIAG_REQ_BYTECODE` and `INET_DIAG_BC_D_COND`: filter by destination.
 _DUMP = 0x301  # `NLM_F_REQUEST | NLM_F_DUMP`.
@@ -48,7 +49,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
                     raise
                 continue
             # Another user may have had the port since the last run, and browsers would reuse those connections.
-            if is_reserved and not _has_unread_reply(port) and not (port == preferred and _has_foreign_sockets(port)):
+            if is_reserved and not _has_open_clients(port):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
@@ -163,26 +164,32 @@ def _has_foreign_sockets(port: int) -> bool:
     return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
 
 
-def _has_unread_reply(port: int) -> bool:
-    """Whether a client may have unread data from a server on a port. Chromium would take it as its next reply."""
+def _has_open_clients(port: int) -> bool:
+    """Whether a client may still use a connection to an earlier server on a port.
+
+    Another user could get its next request, or may have left data in it, which Chromium would take as the reply.
+    """
     try:
         clients = [each for host in (LOOPBACK, "::1", f"::ffff:{LOOPBACK}") for each in _clients_of(host, port)]
     except OSError:
-        # Both ends of a local connection have the same address.
-        return any(remote == f"{local[:-4]}{port:04X}" and unread > 1 for local, remote, _, unread, _ in _sockets())
-    is_unread = any(unread > 1 for unread, _ in clients)  # A FIN counts as one byte.
-    return is_unread or sum(user != os.getuid() for _, user in clients) > _MAX_FOREIGN_CLIENTS
+        clients = [
+            (state, unread, user)
+            for local, remote, state, unread, user in _sockets()
+            if state in _CLIENT_STATES and remote == f"{local[:-4]}{port:04X}"  # Both ends have the same address.
+        ]
+    is_open = any(state != _CLOSE_WAIT or unread > 1 for state, unread, _ in clients)  # A FIN counts as one byte.
+    return is_open or sum(user != os.getuid() for *_, user in clients) > _MAX_FOREIGN_CLIENTS
 
 
-def _clients_of(host: str, port: int) -> Iterator[tuple[int, int]]:
-    """Yields the unread bytes and the user of each connection to an address. Raises `OSError` if it's unsupported.
+def _clients_of(host: str, port: int) -> Iterator[tuple[int, int, int]]:
+    """Yields the state, unread bytes and user of each connection to an address. Raises `OSError` if it's unsupported.
 
     The kernel sends long lists in parts, and another user can make it skip a socket between two parts. So this asks
     for a short list instead of reading `_sockets`.
     """
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     address = socket.inet_pton(family, host)
-    size, states = 12 + len(address), 1 << ESTABLISHED | 1 << _CLOSE_WAIT
+    size, states = 12 + len(address), sum(1 << each for each in _CLIENT_STATES)
     # See linux/inet_diag.h for `inet_diag_bc_op` and `inet_diag_hostcond`.
     condition = struct.pack("=BBH BB2xi", _BC_D_COND, size, size + 4, family, 8 * len(address), port) + address
     bytecode = struct.pack("=HH", size + 4, _REQ_BYTECODE) + condition
@@ -195,7 +202,7 @@ def _clients_of(host: str, port: int) -> Iterator[tuple[int, int]]:
             length, kind, status = struct.unpack_from("=IH10xi", reply)
             if kind != _SOCK_DIAG:
                 break
-            yield struct.unpack_from("=72xI4xI", reply)
+            yield struct.unpack_from("=17xB54xI4xI", reply)
             reply = reply[length:]
     if status:
         raise OSError(-status, os.strerror(-status))
