@@ -240,9 +240,10 @@ class Waiter:
                     result = await self._store_loop.run(call)
                     break
                 except StoreUnavailable as error:
-                    if not self._failing:
+                    is_first = not self._failing
+                    self._failing.add(caller)  # Before logging, which lets the other threads run.
+                    if is_first:
                         logger.warning("Still waiting for %s. %s", self._waiting_for(), error)
-                    self._failing.add(caller)
                     failures += 1
                     await pause(backoff(failures))
         finally:
