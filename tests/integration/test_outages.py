@@ -81,6 +81,18 @@ async def test_status_and_cancel_wait_for_the_store(proxy: FaultProxy) -> None:
     assert await event.status.aio() == "cancelled"
 
 
+async def test_a_status_of_timed_out_is_final_even_if_an_answer_is_on_its_way(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("deploy", data_type=bool, timeout_seconds=3)
+    proxy.fail(matching("PUT", "/responses/"), Fault.delay(60))
+    answering = asyncio.create_task(answer(event, True))
+    while (status := await event.status.aio()) == "pending":  # noqa: ASYNC110
+        await asyncio.sleep(0.1)
+    proxy.clear()
+    await answering
+
+    assert await event.status.aio() == status
+
+
 MANY_QUESTIONS = """
 import asyncio, resource
 import flyteplugins.hitl as hitl

@@ -115,7 +115,16 @@ class WaitableRequest(Generic[T]):
     async def status(self) -> Status:
         if self._final_status is not None:
             return self._final_status  # A store that restarts may say that the outcome is missing.
-        return await self._retry(lambda: self.runtime.service.status(self.request), "read the status of")
+
+        async def read() -> Status:
+            status = await self.runtime.service.status(self.request)
+            if status is not Status.TIMED_OUT:
+                return status
+            # An answer may still be on its way to the store. Only the write of an outcome decides between them.
+            outcome = await self.runtime.service.settle(self.request)
+            return Status.PENDING if outcome is None else Status(outcome.status)
+
+        return await self._retry(read, "read the status of")
 
     async def _retry(self, work: Callable[[], Awaitable[R]], verb: str) -> R:
         return await self.runtime.retries.call(work, f"{verb} “{clean_line(self.request.question.name)}”")
