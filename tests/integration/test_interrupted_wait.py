@@ -387,7 +387,7 @@ async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted
     assert paid == [5]
 
 
-async def test_a_repeat_stays_declined_if_the_first_result_was_recorded_after_all(
+async def test_a_repeat_still_needs_a_person_if_the_first_result_was_recorded_after_all(
     proxy: FaultProxy, tmp_path: Path
 ) -> None:
     paid: list[int] = []

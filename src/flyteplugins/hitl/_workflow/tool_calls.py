@@ -118,8 +118,10 @@ class ToolCall:
                 was_retried = await self._has_retry(self._place)
             while await self._has_retry(self._place.after_failure()):
                 was_retried = True
-                self._attempt.seen_calls.add(self._numbered_id)
                 self._attempt.uncertain_calls.add(self._content)
+                if await self._read(f"{self._numbered_id}/result", CallResult) is not None:
+                    break  # The tool had finished, and only its caller gave up.
+                self._attempt.seen_calls.add(self._numbered_id)
                 self._place = self._place.after_failure()
             await self._prepare()
             was_retried &= self._id == self._numbered_id  # With a key, the number doesn't matter.
