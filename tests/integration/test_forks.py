@@ -175,3 +175,21 @@ def test_a_fork_does_not_keep_the_port_of_the_app(tmp_path: Path) -> None:
             socket.create_connection(("127.0.0.1", app.port), timeout=5)
     finally:
         worker.kill()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows whether a browser is still connected.")
+@pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")  # From Python 3.12.
+def test_a_fork_does_not_keep_the_connections_of_the_app(tmp_path: Path) -> None:
+    """Otherwise, the next run would avoid the port, and its links would change."""
+    app = LocalApp(str(tmp_path))
+    with socket.create_connection(("127.0.0.1", app.port), timeout=20) as browser:
+        browser.sendall(b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+        browser.recv(1)
+        worker = multiprocessing.get_context("fork").Process(target=time.sleep, args=(60,))
+        worker.start()
+        try:
+            app.stop()
+            while browser.recv(4096):
+                pass
+        finally:
+            worker.kill()

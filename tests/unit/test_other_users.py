@@ -121,8 +121,8 @@ def test_an_unread_reply_is_found_even_if_the_table_of_all_sockets_skips_it(monk
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has such connections.")
-def test_a_script_avoids_a_port_with_a_half_open_connection() -> None:
-    """Such a connection doesn't hold its port, but another user's listener may still get the browser's next request."""
+def test_a_script_avoids_a_port_to_which_a_browser_is_still_connected() -> None:
+    """The other end may not hold the port, and still get the browser's next request."""
     port = free_port()
     with socket.socket() as stranger, socket.socket() as browser:
         stranger.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)
@@ -130,6 +130,22 @@ def test_a_script_avoids_a_port_with_a_half_open_connection() -> None:
         stranger.listen()
         browser.connect((ports.LOOPBACK, port))
         stranger.close()
+        listener, reserved = ports.take_port(port)
+        with listener, reserved:
+            assert listener.getsockname()[1] != port
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets a listener move to another port.")
+def test_a_script_avoids_a_port_with_a_half_open_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ports, "_has_open_clients", lambda port: False)  # Another user can remove the client's end.
+    with socket.socket() as stranger, socket.socket() as client:
+        stranger.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)
+        stranger.bind((ports.LOOPBACK, 0))
+        stranger.listen()
+        port = stranger.getsockname()[1]
+        client.connect((ports.LOOPBACK, port))
+        stranger.shutdown(socket.SHUT_RD)
+        stranger.listen()  # On another port.
         listener, reserved = ports.take_port(port)
         with listener, reserved:
             assert listener.getsockname()[1] != port

@@ -15,6 +15,7 @@ import threading
 import webbrowser
 from contextlib import suppress
 from functools import partial
+from typing import Any
 from urllib.parse import urlencode
 
 # The app's thread must not call `ast.parse`. In early releases of Python 3.11, two threads that do so break each other
@@ -41,6 +42,7 @@ class EmbeddedApp:
         self._settings = settings
         self._listener, self._reserved = take_port(preferred_port)
         self.port: int = self._listener.getsockname()[1]
+        self._connections: set[Any] = set()
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
             os.register_at_fork(after_in_child=self._close_sockets)
@@ -71,11 +73,18 @@ class EmbeddedApp:
     def _close_sockets(self) -> None:
         self._listener.close()
         self._reserved.close()
+        # Replace the connections instead of closing them, because their objects still know these descriptors.
+        with open(os.devnull, "rb") as nothing:
+            for connection in tuple(self._connections):
+                with suppress(OSError, AttributeError):  # It's being closed.
+                    os.dup2(nothing.fileno(), connection.transport.get_extra_info("socket").fileno(), inheritable=False)
 
     def _run(self) -> None:
         from .server import EmbeddedServer
 
-        EmbeddedServer(self._service, self._settings, self._is_stopped).run([self._listener])
+        server = EmbeddedServer(self._service, self._settings, self._is_stopped)
+        self._connections = server.server_state.connections
+        server.run([self._listener])
 
 
 async def open_link(url: str) -> bool:

@@ -8,7 +8,7 @@ import secrets
 import socket
 import struct
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -23,10 +23,11 @@ _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
 """On Linux, a socket that is bound to another address can still take connections to `[::1]`."""
 
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
-_SYN_SENT, _CLOSE_WAIT = 2, 8
+_SYN_SENT, _HALF_OPEN, _CLOSE_WAIT = 2, 3, 8
 _CLIENT_STATES = (_SYN_SENT, ESTABLISHED, _CLOSE_WAIT)  # In all others, the client has closed its end.
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
-_REQ_BYTECODE, _BC_D_COND = 1, 8  # `INET_DIAG_REQ_BYTECODE` and `INET_DIAG_BC_D_COND`: filter by destination.
+_REQ_BYTECODE = 1  # `INET_DIAG_REQ_BYTECODE`.
+_BY_SOURCE, _BY_DESTINATION = 7, 8  # `INET_DIAG_BC_S_COND` and `INET_DIAG_BC_D_COND`.
 _DUMP = 0x301  # `NLM_F_REQUEST | NLM_F_DUMP`.
 
 _MAX_FOREIGN_CLIENTS = 8
@@ -43,13 +44,16 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
         with ExitStack() as unsafe:
             try:
                 listener, reserved = unsafe.enter_context(bind(LOOPBACK, port)), unsafe.enter_context(ExitStack())
+                # Before reserving. If such a connection completes in between, it then makes the reservation fail.
+                if _has_half_open_connection(port):
+                    continue
                 is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
             except OSError as error:
                 if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
                     raise
                 continue
             # Another user may have had the port since the last run, and browsers would reuse those connections.
-            if is_reserved and not _has_open_clients(port):
+            if is_reserved and not _has_half_open_connection(port) and not _has_open_clients(port):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
@@ -164,13 +168,22 @@ def _has_foreign_sockets(port: int) -> bool:
     return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
 
 
+def _has_half_open_connection(port: int) -> bool:
+    """Whether a port has a half-open connection. Its listener gets it, even after moving to another port."""
+    try:
+        return any(list(_sockets_at(host, port, _BY_SOURCE, [_HALF_OPEN])) for host in ("0.0.0.0", "::"))  # noqa: S104
+    except OSError:
+        return any(local.endswith(f":{port:04X}") and state == _HALF_OPEN for local, _, state, *_ in _sockets())
+
+
 def _has_open_clients(port: int) -> bool:
     """Whether a client may still use a connection to an earlier server on a port.
 
     Another user could get its next request, or may have left data in it, which Chromium would take as the reply.
     """
     try:
-        clients = [each for host in (LOOPBACK, "::1", f"::ffff:{LOOPBACK}") for each in _clients_of(host, port)]
+        hosts = (LOOPBACK, "::1", f"::ffff:{LOOPBACK}")
+        clients = [each for host in hosts for each in _sockets_at(host, port, _BY_DESTINATION, _CLIENT_STATES)]
     except OSError:
         clients = [
             (state, unread, user)
@@ -181,19 +194,20 @@ def _has_open_clients(port: int) -> bool:
     return is_open or sum(user != os.getuid() for *_, user in clients) > _MAX_FOREIGN_CLIENTS
 
 
-def _clients_of(host: str, port: int) -> Iterator[tuple[int, int, int]]:
-    """Yields the state, unread bytes and user of each connection to an address. Raises `OSError` if it's unsupported.
+def _sockets_at(host: str, port: int, end: int, states: Iterable[int]) -> Iterator[tuple[int, int, int]]:
+    """Yields the state, unread bytes and user of each socket with an address at one end, or raises `OSError`.
 
     The kernel sends long lists in parts, and another user can make it skip a socket between two parts. So this asks
     for a short list instead of reading `_sockets`.
     """
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     address = socket.inet_pton(family, host)
-    size, states = 12 + len(address), sum(1 << each for each in _CLIENT_STATES)
+    size, mask = 12 + len(address), sum(1 << each for each in states)
+    bits = 8 * len(address) if any(address) else 0  # A wildcard matches all addresses.
     # See linux/inet_diag.h for `inet_diag_bc_op` and `inet_diag_hostcond`.
-    condition = struct.pack("=BBH BB2xi", _BC_D_COND, size, size + 4, family, 8 * len(address), port) + address
+    condition = struct.pack("=BBH BB2xi", end, size, size + 4, family, bits, port) + address
     bytecode = struct.pack("=HH", size + 4, _REQ_BYTECODE) + condition
-    query = struct.pack("=IHH8x BB2xI48x", 72 + len(bytecode), _SOCK_DIAG, _DUMP, family, socket.IPPROTO_TCP, states)
+    query = struct.pack("=IHH8x BB2xI48x", 72 + len(bytecode), _SOCK_DIAG, _DUMP, family, socket.IPPROTO_TCP, mask)
     with _netlink() as kernel:
         kernel.send(query + bytecode)
         reply = b""
