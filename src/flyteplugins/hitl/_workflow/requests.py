@@ -12,7 +12,7 @@ import json
 import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, nullcontext
+from contextlib import AsyncExitStack, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
@@ -67,6 +67,7 @@ from ..errors import (
     EventTimedOut,
     FieldError,
     InvalidParameter,
+    StoreUnavailable,
 )
 from .notifications import parse_addresses
 from .runtime import Runtime, current_runtime
@@ -121,8 +122,10 @@ class WaitableRequest(Generic[T]):
             if status is not Status.TIMED_OUT:
                 return status
             # An answer may still be on its way to the store. Only the write of an outcome decides between them.
-            outcome = await self.runtime.service.settle(self.request)
-            return Status.PENDING if outcome is None else Status(outcome.status)
+            with suppress(StoreUnavailable):  # If that fails, nothing is decided yet.
+                if outcome := await self.runtime.service.settle(self.request):
+                    self._final_status = Status(outcome.status)
+            return self._final_status or Status.PENDING
 
         return await self._retry(read, "read the status of")
 
