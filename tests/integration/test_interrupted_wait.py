@@ -19,6 +19,7 @@ import httpx
 import pytest
 
 import flyteplugins.hitl as hitl
+from tests.promises.events import send_json
 from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, fault_proxy, matching
 from tests.support.scripts import Link
 from tests.support.stores import RunningStore, read_objects, use_env
@@ -410,6 +411,29 @@ async def test_a_repeat_still_needs_a_person_if_the_first_result_was_recorded_af
         assert [await pay(5), await pay(5)] == ["paid", declined]
 
     assert paid == [5]
+
+
+async def test_a_restart_returns_the_result_of_the_repeat_if_both_tries_were_recorded(
+    proxy: FaultProxy, tmp_path: Path
+) -> None:
+    paid: list[int] = []
+
+    @hitl.requires_approval(when=lambda amount: False, on_asked=partial(send_json, value=True))
+    async def pay(amount: int) -> str:
+        paid.append(amount)
+        return f"Payment {len(paid)}"
+
+    with entered(task_context(tmp_path)):
+        proxy.fail(matching("PUT", "/result"), Fault.drop_reply())
+        proxy.fail(matching("PUT", "/result"), Fault.hang(60))
+        paying = asyncio.create_task(pay(5))
+        await until_stored("calls", b"finished_at")
+        paying.cancel()
+        await asyncio.wait([paying])
+        proxy.clear()
+        assert await pay(5) == "Payment 2"
+    with entered(task_context(tmp_path)):
+        assert await pay(5) == "Payment 2"
 
 
 async def interrupt_start(call: Awaitable[object], proxy: FaultProxy) -> None:

@@ -116,13 +116,7 @@ class ToolCall:
                 was_retried = not await self._record_retry()
             else:
                 was_retried = await self._has_retry(self._place)
-            while await self._has_retry(self._place.after_failure()):
-                was_retried = True
-                self._attempt.uncertain_calls.add(self._content)
-                if await self._read(f"{self._numbered_id}/result", CallResult) is not None:
-                    break  # The tool had finished, and only its caller gave up.
-                self._attempt.seen_calls.add(self._numbered_id)
-                self._place = self._place.after_failure()
+            was_retried |= await self._skip_failed_tries()
             await self._prepare()
             was_retried &= self._id == self._numbered_id  # With a key, the number doesn't matter.
             may_run = await self._claim()
@@ -140,6 +134,20 @@ class ToolCall:
         if was_retried:
             self._attempt.uncertain_calls.add(self._content)
         return may_run
+
+    async def _skip_failed_tries(self) -> bool:
+        """Continues with the last retry that an earlier attempt made. Returns whether there was one."""
+        tries = [self._place]
+        while await self._has_retry(retry := tries[-1].after_failure()):
+            tries.append(retry)
+        if len(tries) == 1:
+            return False
+        self._attempt.uncertain_calls.add(self._content)
+        self._attempt.seen_calls.update(map(self._id_of, tries))
+        # A try may have finished after its caller gave up.
+        finished = [each for each in tries if await self._read(f"{self._id_of(each)}/result", CallResult)]
+        self._place = (finished or tries)[-1]
+        return True
 
     async def _prepare(self) -> None:
         for name, value in self._proposed.items():
