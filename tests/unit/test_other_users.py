@@ -12,6 +12,7 @@ import time
 import webbrowser
 from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import urljoin, urlsplit
 
@@ -212,6 +213,20 @@ def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypa
     listener, reserved = ports.take_port(port)
     with listener, reserved, clients[0]:
         assert listener.getsockname()[1] == port
+
+
+def test_a_client_that_connects_to_the_new_app_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
+    port, reserve = free_port(), ports._reserve_ipv6
+    with ExitStack() as clients:
+
+        def connect_and_reserve(taken: int, reserved: ExitStack) -> bool:
+            clients.enter_context(socket.create_connection((ports.LOOPBACK, taken)))
+            return reserve(taken, reserved)
+
+        monkeypatch.setattr(ports, "_reserve_ipv6", connect_and_reserve)
+        listener, reserved = ports.take_port(port)
+        with listener, reserved:
+            assert listener.getsockname()[1] == port
 
 
 def test_a_script_gets_its_port_again_while_its_old_connections_are_closing(tmp_path: Path) -> None:

@@ -73,11 +73,11 @@ class EmbeddedApp:
     def _close_sockets(self) -> None:
         self._listener.close()
         self._reserved.close()
-        # Replace the connections instead of closing them, because their objects still know these descriptors.
-        with open(os.devnull, "rb") as nothing:
-            for connection in tuple(self._connections):
-                with suppress(OSError, AttributeError):  # It's being closed.
-                    os.dup2(nothing.fileno(), connection.transport.get_extra_info("socket").fileno(), inheritable=False)
+        connections, self._connections = self._connections, set()  # The next fork must not replace other files.
+        for connection in tuple(connections):
+            # Replace it instead of closing it, because its socket object would close the descriptor again.
+            with suppress(OSError, AttributeError), open(os.devnull, "rb") as nothing:  # It may be closing.
+                os.dup2(nothing.fileno(), connection.transport.get_extra_info("socket").fileno(), inheritable=False)
 
     def _run(self) -> None:
         from .server import EmbeddedServer

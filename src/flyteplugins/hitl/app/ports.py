@@ -16,7 +16,7 @@ from ..errors import AppUnavailable
 
 LOOPBACK = "127.0.0.1"
 
-_TRIES = 5
+_TRIES = 25
 _RANDOM_PORTS = range(32_768, 65_536)  # Services usually have lower ones.
 
 _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
@@ -41,10 +41,12 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     # Pick at random. Otherwise, another user could take all other ports, and force us onto one that they control in the
     # browser.
     for port in (*tries, *secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
+        if _has_open_clients(port):  # Before listening, so that our own new clients don't count.
+            continue
         with ExitStack() as unsafe:
             try:
                 listener, reserved = unsafe.enter_context(bind(LOOPBACK, port)), unsafe.enter_context(ExitStack())
-                # Before reserving. If such a connection completes in between, it then makes the reservation fail.
+                # Check before reserving, too. A connection that completes before this check makes the reservation fail.
                 if _has_half_open_connection(port):
                     continue
                 is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
@@ -52,8 +54,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
                 if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
                     raise
                 continue
-            # Another user may have had the port since the last run, and browsers would reuse those connections.
-            if is_reserved and not _has_half_open_connection(port) and not _has_open_clients(port):
+            if is_reserved and not _has_half_open_connection(port):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
@@ -169,7 +170,7 @@ def _has_foreign_sockets(port: int) -> bool:
 
 
 def _has_half_open_connection(port: int) -> bool:
-    """Whether a port has a half-open connection. Its listener gets it, even after moving to another port."""
+    """Whether a port has a half-open connection. Its listener can still accept it after moving to another port."""
     try:
         return any(list(_sockets_at(host, port, _BY_SOURCE, [_HALF_OPEN])) for host in ("0.0.0.0", "::"))  # noqa: S104
     except OSError:
@@ -195,7 +196,7 @@ def _has_open_clients(port: int) -> bool:
 
 
 def _sockets_at(host: str, port: int, end: int, states: Iterable[int]) -> Iterator[tuple[int, int, int]]:
-    """Yields the state, unread bytes and user of each socket with an address at one end, or raises `OSError`.
+    """Yields the state, unread bytes and user of each socket from or to an address, or raises `OSError`.
 
     The kernel sends long lists in parts, and another user can make it skip a socket between two parts. So this asks
     for a short list instead of reading `_sockets`.
