@@ -93,11 +93,14 @@ async def test_a_status_of_timed_out_is_final_even_if_an_answer_is_on_its_way(pr
     assert await event.status.aio() == status
 
 
-async def test_a_late_question_is_pending_while_its_timeout_cannot_be_written(proxy: FaultProxy) -> None:
+async def test_a_late_question_is_pending_while_its_timeout_cannot_be_written(
+    proxy: FaultProxy, caplog: pytest.LogCaptureFixture
+) -> None:
     event = await hitl.new_event.aio("deploy", data_type=bool, timeout_seconds=0.01)
     proxy.fail(matching("PUT", "/responses/"), Fault.status(403), times=1000)
 
     assert await asyncio.wait_for(event.status.aio(), 60) == "pending"
+    assert "pending until its timeout is saved" in caplog.text
     proxy.clear()
     assert await event.status.aio() == "timed_out"
 

@@ -106,7 +106,10 @@ class Event(Generic[T]):
 
     @SyncAsync
     async def status(self) -> Status:
-        """Returns the current status without waiting."""
+        """Returns the current status without waiting for an answer.
+
+        After the deadline, it saves the timeout. Until that works, the status stays `pending`.
+        """
         return await self._request.status()
 
     def _ipython_display_(self) -> None:

@@ -179,8 +179,8 @@ class Blobs:
         """
         digest, size = await in_thread(_measure, content, is_slow=True)
         async with (_large_attachment_slots if size > _LARGE_BYTES else _attachment_slots).acquire():
-            # A copy of an upload wouldn't count toward its question's share of the disk. Check inside the slot, so that
-            # the free space reflects the copies before this one.
+            # Link an upload if space is low, because a copy wouldn't count toward its question's share of the disk.
+            # Check inside the slot, so that the free space reflects the earlier copies.
             if isinstance(content, Path) and (folder := self.store.backend.folder) is not None:
                 with suppress(OSError):  # Without a link, `put` copies the file.
                     await in_daemon_thread(folder.link_if_low, content, _path(digest))

@@ -12,7 +12,7 @@ import json
 import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, nullcontext, suppress
+from contextlib import AsyncExitStack, nullcontext
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
@@ -122,9 +122,12 @@ class WaitableRequest(Generic[T]):
             if status is not Status.TIMED_OUT:
                 return status
             # An answer may still be on its way to the store. Only the write of an outcome decides between them.
-            with suppress(StoreUnavailable):  # If that fails, nothing is decided yet.
+            try:
                 if outcome := await self.runtime.service.settle(self.request):
                     self._final_status = Status(outcome.status)
+            except StoreUnavailable as error:
+                if context.current_attempt().count("unsaved timeout", self.request.request_id) == 1:
+                    logger.warning("“%s” is pending until its timeout is saved. %s", self.request.question.name, error)
             return self._final_status or Status.PENDING
 
         return await self._retry(read, "read the status of")

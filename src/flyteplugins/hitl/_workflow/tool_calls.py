@@ -136,7 +136,7 @@ class ToolCall:
         return may_run
 
     async def _skip_failed_tries(self) -> bool:
-        """Continues with the last retry that an earlier attempt made. Returns whether there was one."""
+        """Continues with the last try that has a result, or else the last try. Returns whether there was a retry."""
         tries = [self._place]
         while await self._has_retry(retry := tries[-1].after_failure()):
             tries.append(retry)
@@ -144,9 +144,11 @@ class ToolCall:
             return False
         self._attempt.uncertain_calls.add(self._content)
         self._attempt.seen_calls.update(map(self._id_of, tries))
-        # A try may have finished after its caller gave up.
-        finished = [each for each in tries if await self._read(f"{self._id_of(each)}/result", CallResult)]
-        self._place = (finished or tries)[-1]
+        self._place = tries[-1]
+        for each in reversed(tries):  # A try may have finished after its caller gave up.
+            if await self._read(f"{self._id_of(each)}/result", CallResult) is not None:
+                self._place = each
+                break
         return True
 
     async def _prepare(self) -> None:
