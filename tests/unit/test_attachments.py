@@ -759,5 +759,12 @@ class TestWhatPeopleSend:
     def test_a_diff_says_that_a_long_line_is_cut(self) -> None:
         assert draft(show.Diff("a" * 3_000, "a" * 3_000 + "b")).details["is_cut"]
 
+    @pytest.mark.parametrize("shown", ["\f" * 99_000, show.Json(["\x01" * 1000] * 200)], ids=["text", "json"])
+    def test_escaped_characters_do_not_make_a_preview_larger(self, shown: object) -> None:
+        attachment = draft(shown)
+
+        assert len(attachment.preview or b"") <= 256 * 1024
+        assert attachment.details["is_cut"]
+
     def test_empty_text(self) -> None:
         assert draft("").preview == b"(empty)"

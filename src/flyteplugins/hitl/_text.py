@@ -136,6 +136,12 @@ def reveal_misleading(text: str) -> str:
     return _MISLEADING.sub(lambda found: f"<U+{ord(found[0]):04X}>", text)
 
 
+def revealed_size(text: str) -> int:
+    """The size of `reveal_misleading(text)` in UTF-8. Much faster than calling it."""
+    rest, count = _MISLEADING.subn("", text)
+    return len(rest.encode()) + count * len("<U+0000>")
+
+
 def invisible_characters(text: str) -> set[str]:
     """Finds characters that readers can't see, except line breaks, tabs, and joiners in emoji and other scripts.
 

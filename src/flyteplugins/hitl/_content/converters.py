@@ -20,7 +20,7 @@ from .._forms.files import UPLOAD_ID
 from .._forms.stable import has_iterator, with_sorted_sets
 from .._forms.validation import check_json_cost
 from .._storage.records import SORTED_DIGEST
-from .._text import clean_line, first_line, reveal_misleading, short_repr, truncate, type_of
+from .._text import clean_line, first_line, reveal_misleading, revealed_size, short_repr, truncate, type_of
 from ..show import Audio, Diff, Figure, File, Image, Json, Markdown, Pdf, Table, Text, Video
 from .attachments import (
     BINARY,
@@ -80,6 +80,8 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
     else:
         raise CannotShow(f"it is {type_of(shown.text)}, not text. Pass text, or the path of a file.")
     preview = source.head(limit + 1) or b"(empty)"
+    if revealed_size(preview.decode(errors="replace")) > PREVIEW_BYTES:
+        limit = PREVIEW_BYTES // 8  # A byte that is spelled out takes up to eight.
     details: dict[str, JsonValue] = {"is_cut": len(preview) > limit}
     if len(preview) > limit:
         preview = _whole_lines(preview[:limit])
@@ -187,7 +189,7 @@ class _TreePreview:
             return self._branch("array", [(None, item) for item in value], depth)
         if isinstance(value, str):
             self.is_cut |= len(value) > _MAX_STRING
-            self._bytes_left -= min(len(value), _MAX_STRING)
+            self._bytes_left -= len(preview_json(value[:_MAX_STRING]))
             return {"type": "string", "text": value[:_MAX_STRING], "left_out": max(0, len(value) - _MAX_STRING)}
         written = json.dumps(value)
         self._bytes_left -= len(written)
@@ -200,7 +202,7 @@ class _TreePreview:
                 self.is_cut = True
                 break
             self._nodes_left -= 1
-            self._bytes_left -= len(key or "")
+            self._bytes_left -= len(preview_json(key[:_MAX_STRING])) if key else 0
             shown.append([None if key is None else key[:_MAX_STRING], self.node(item, depth + 1)])
         return {"type": kind, "count": len(items), "items": shown}
 

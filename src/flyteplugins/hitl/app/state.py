@@ -257,6 +257,7 @@ async def reserve_disk(connection: HTTPConnection, size: int) -> None:
     """Lets a request have `size` bytes in temporary files, until `release_disk`.
 
     An owner may use as much space as is still free. So one gets a lot, but always leaves some for others.
+    Requests without credentials get much less, because an owner could send those, too.
 
     Raises:
         TooManyRequests: The owner has used up their share.
@@ -270,7 +271,7 @@ async def reserve_disk(connection: HTTPConnection, size: int) -> None:
     # A form with files is on the disk twice while it's parsed, and needs as much again to stay free.
     limit = _DISK_BYTES + 4 * state.settings.max_upload_bytes
     free = await in_thread(lambda: shutil.disk_usage(tempfile.gettempdir()).free)
-    if used > min(free, limit - sum(size for _, size in disk.values())):
+    if used > min(free // 8 if owner == ANYONE else free, limit - sum(size for _, size in disk.values())):
         release_disk(connection)
         raise TooManyRequests(
             "The app doesn't have enough disk space for this request right now. Try again in a moment, or send less."
