@@ -138,7 +138,9 @@ def test_a_script_avoids_a_port_to_which_a_browser_is_still_connected() -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets a listener move to another port.")
 def test_a_script_avoids_a_port_with_a_half_open_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ports, "_has_open_clients", lambda port: False)  # Another user can remove the client's end.
+    monkeypatch.setattr(
+        ports, "_has_suspect_clients", lambda *_, **__: False
+    )  # Another user can remove the client's end.
     with socket.socket() as stranger, socket.socket() as client:
         stranger.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)
         stranger.bind((ports.LOOPBACK, 0))
@@ -147,6 +149,25 @@ def test_a_script_avoids_a_port_with_a_half_open_connection(monkeypatch: pytest.
         client.connect((ports.LOOPBACK, port))
         stranger.shutdown(socket.SHUT_RD)
         stranger.listen()  # On another port.
+        listener, reserved = ports.take_port(port)
+        with listener, reserved:
+            assert listener.getsockname()[1] != port
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the queues of connections.")
+def test_a_script_avoids_a_port_with_a_reply_that_was_sent_at_the_last_moment(monkeypatch: pytest.MonkeyPatch) -> None:
+    port = free_port()
+    with socket.socket() as browser:
+
+        def plant_and_bind(host: str, wanted: int) -> socket.socket:
+            monkeypatch.undo()
+            with socket.create_server((host, wanted), reuse_port=True) as planter:
+                browser.connect((host, wanted))
+                with planter.accept()[0] as accepted:
+                    accepted.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+            return ports.bind(host, wanted)
+
+        monkeypatch.setattr(ports, "bind", plant_and_bind)
         listener, reserved = ports.take_port(port)
         with listener, reserved:
             assert listener.getsockname()[1] != port

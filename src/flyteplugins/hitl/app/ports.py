@@ -24,7 +24,7 @@ _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
 
 ESTABLISHED, LISTENING = 1, 10  # The states of open sockets. The kernel lists closed ones as root's.
 _SYN_SENT, _HALF_OPEN, _CLOSE_WAIT = 2, 3, 8
-_CLIENT_STATES = (_SYN_SENT, ESTABLISHED, _CLOSE_WAIT)  # In all others, the client has closed its end.
+_CLIENT_STATES = (_SYN_SENT, _HALF_OPEN, ESTABLISHED, _CLOSE_WAIT)  # In all others, the client has closed its end.
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
 _REQ_BYTECODE = 1  # `INET_DIAG_REQ_BYTECODE`.
 _BY_SOURCE, _BY_DESTINATION = 7, 8  # `INET_DIAG_BC_S_COND` and `INET_DIAG_BC_D_COND`.
@@ -41,7 +41,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
     # Pick at random. Otherwise, another user could take all other ports, and force us onto one that they control in the
     # browser.
     for port in (*tries, *secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
-        if _has_open_clients(port):  # Before listening, so that our own new clients don't count.
+        if _has_suspect_clients(port, is_listening=False):
             continue
         with ExitStack() as unsafe:
             try:
@@ -54,7 +54,8 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
                 if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
                     raise
                 continue
-            if is_reserved and not _has_half_open_connection(port):
+            is_clean = is_reserved and not _has_half_open_connection(port)
+            if is_clean and not _has_suspect_clients(port, is_listening=True):
                 unsafe.pop_all()
                 return listener, reserved
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
@@ -177,10 +178,13 @@ def _has_half_open_connection(port: int) -> bool:
         return any(local.endswith(f":{port:04X}") and state == _HALF_OPEN for local, _, state, *_ in _sockets())
 
 
-def _has_open_clients(port: int) -> bool:
+def _has_suspect_clients(port: int, *, is_listening: bool) -> bool:
     """Whether a client may still use a connection to an earlier server on a port.
 
     Another user could get its next request, or may have left data in it, which Chromium would take as the reply.
+
+    Args:
+        is_listening: Whether this process listens on the port. Then an open connection may be a new one.
     """
     try:
         hosts = (LOOPBACK, "::1", f"::ffff:{LOOPBACK}")
@@ -191,8 +195,9 @@ def _has_open_clients(port: int) -> bool:
             for local, remote, state, unread, user in _sockets()
             if state in _CLIENT_STATES and remote == f"{local[:-4]}{port:04X}"  # Both ends have the same address.
         ]
-    is_open = any(state != _CLOSE_WAIT or unread > 1 for state, unread, _ in clients)  # A FIN counts as one byte.
-    return is_open or sum(user != os.getuid() for *_, user in clients) > _MAX_FOREIGN_CLIENTS
+    is_open = not is_listening and any(state != _CLOSE_WAIT for state, *_ in clients)
+    is_unread = any(unread > 1 for _, unread, _ in clients)  # A FIN counts as one byte.
+    return is_open or is_unread or sum(user != os.getuid() for *_, user in clients) > _MAX_FOREIGN_CLIENTS
 
 
 def _sockets_at(host: str, port: int, end: int, states: Iterable[int]) -> Iterator[tuple[int, int, int]]:
