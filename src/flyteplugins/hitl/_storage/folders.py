@@ -16,7 +16,7 @@ import shutil
 import stat
 import sys
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from obstore.store import LocalStore
@@ -157,7 +157,7 @@ class LocalFolder:
             free = min(free, disk.f_favail * _MIN_FILE_BYTES)
         if free >= _LOW_DISK_BYTES:
             return False
-        for file in (self.root / path).rglob("*"):
+        for file in _entries(self.root / path):
             with contextlib.suppress(FileNotFoundError):  # A temporary file.
                 used += max(file.stat().st_size, _MIN_FILE_BYTES)
             if used > max(free, _MIN_SHARE_BYTES):
@@ -231,6 +231,15 @@ class TemporaryFile:
         descriptor, self._descriptor, self._is_finished = self._descriptor, None, True
         if descriptor is not None:
             os.close(descriptor)
+
+
+def _entries(folder: Path | str) -> Iterator[os.DirEntry[str]]:
+    """Like `rglob`, which would keep all names of a folder in memory."""
+    with contextlib.suppress(FileNotFoundError), os.scandir(folder) as entries:
+        for entry in entries:
+            yield entry
+            if entry.is_dir():
+                yield from _entries(entry.path)
 
 
 def _temporary_name(file: Path) -> Path:
