@@ -135,7 +135,7 @@ def test_a_program_that_keeps_the_connection_until_a_restart_gets_no_token(app: 
         threading.Thread(target=keep_one_connection, args=(listener,), daemon=True).start()
         while not calls:
             page.evaluate("connection.recheck()")
-        app.restart()
+        app.restart_behind_tunnel()  # Otherwise, it would notice the connection, and use another port.
         page.evaluate("connection.recheck()")
         send(page)
         expect(accepted(page)).to_be_visible()

@@ -238,6 +238,12 @@ class LocalApp(Asker):
         self._app.start()
         self.endpoint, self.port = self._app.endpoint, self._app.port
 
+    def restart_behind_tunnel(self) -> None:
+        """Like `restart`, but the app can't see the browser's connections, as behind `ssh -L`."""
+        with pytest.MonkeyPatch.context() as monkeypatch:
+            monkeypatch.setattr("flyteplugins.hitl.app.ports._has_suspect_clients", lambda *_, **__: False)
+            self.restart()
+
 
 @contextmanager
 def local_app(store: str, **settings: Any) -> Iterator[LocalApp]:
