@@ -388,6 +388,17 @@ async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted
     assert paid == [5]
 
 
+async def cancel_after_result_is_stored(call: Awaitable[object], proxy: FaultProxy) -> None:
+    """Cancels a tool call whose result is stored, before the store has confirmed that."""
+    proxy.fail(matching("PUT", "/result"), Fault.drop_reply())
+    proxy.fail(matching("PUT", "/result"), Fault.hang(60))
+    calling = asyncio.ensure_future(call)
+    await until_stored("calls", b"finished_at")
+    calling.cancel()
+    await asyncio.wait([calling])
+    proxy.clear()
+
+
 async def test_a_repeat_still_needs_a_person_if_the_first_result_was_recorded_after_all(
     proxy: FaultProxy, tmp_path: Path
 ) -> None:
@@ -399,13 +410,7 @@ async def test_a_repeat_still_needs_a_person_if_the_first_result_was_recorded_af
         return "paid"
 
     with entered(task_context(tmp_path)):
-        proxy.fail(matching("PUT", "/result"), Fault.drop_reply())
-        proxy.fail(matching("PUT", "/result"), Fault.hang(60))
-        paying = asyncio.create_task(pay(5))
-        await until_stored("calls", b"finished_at")
-        paying.cancel()
-        await asyncio.wait([paying])
-        proxy.clear()
+        await cancel_after_result_is_stored(pay(5), proxy)
         declined = await pay(5)
     with entered(task_context(tmp_path)):
         assert [await pay(5), await pay(5)] == ["paid", declined]
@@ -424,13 +429,7 @@ async def test_a_restart_returns_the_result_of_the_repeat_if_both_tries_were_rec
         return f"Payment {len(paid)}"
 
     with entered(task_context(tmp_path)):
-        proxy.fail(matching("PUT", "/result"), Fault.drop_reply())
-        proxy.fail(matching("PUT", "/result"), Fault.hang(60))
-        paying = asyncio.create_task(pay(5))
-        await until_stored("calls", b"finished_at")
-        paying.cancel()
-        await asyncio.wait([paying])
-        proxy.clear()
+        await cancel_after_result_is_stored(pay(5), proxy)
         assert await pay(5) == "Payment 2"
     with entered(task_context(tmp_path)):
         assert await pay(5) == "Payment 2"

@@ -127,7 +127,7 @@ class ToolCall:
                 self._attempt.uncertain_calls.add(self._content)
             if not is_answer:
                 self._leave_number(self._place, self._enclosing)
-                # After a cancellation or a store error, there is no time to write this, so the retry does it.
+                # A canceled call can't wait for this write, and a failing store can't take it. The retry writes it.
                 if isinstance(error, Exception) and not isinstance(error, StoreError):
                     await self._record_retry()
             raise
