@@ -320,6 +320,28 @@ def test_a_restart_keeps_the_answer_to_the_retry_of_a_failed_call(attempt: Attem
             assert "It's down." in bank.refund("A", 900)
 
 
+@pytest.mark.anyio
+async def test_a_declined_call_does_not_take_the_question_of_a_later_one(attempt: Attempt) -> None:
+    @hitl.requires_approval
+    async def deploy() -> str:
+        raise ConnectionError
+
+    with answers({"deploy": in_turn(True, False, left_open(), False)}) as asked:
+        with attempt():
+            with pytest.raises(ConnectionError):
+                await deploy()
+            assert "declined" in await deploy()  # A new call, although it looks like a retry.
+            third = asyncio.create_task(deploy())
+            while len(asked) < 3:  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+            third.cancel()
+            await asyncio.wait([third])
+        with attempt():
+            assert "declined" in await deploy()
+            assert "may have run already" in await asyncio.wait_for(deploy(), 10)
+    assert [AGAIN in each.prompt for each in asked] == [False, False, False, True]
+
+
 def test_a_call_after_a_failure_needs_a_person_if_it_may_be_an_earlier_one(attempt: Attempt) -> None:
     runs: list[int] = []
 

@@ -79,6 +79,7 @@ class Attempt:
         unsent_attachments: The `show=` values of failed questions. Kept so that Python doesn't reuse their `id()`.
         seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
+        declined_calls: The hashes of uncertain calls that a person has declined.
         unfinished_calls: The tool calls that a retry can take over, by enclosing block or action, and by hash.
         nonce: Identifies the records that this attempt wrote.
     """
@@ -88,6 +89,7 @@ class Attempt:
     unsent_attachments: list[object] = field(default_factory=list)
     seen_calls: set[str] = field(default_factory=set)
     uncertain_calls: set[str] = field(default_factory=set)
+    declined_calls: set[str] = field(default_factory=set)
     unfinished_calls: dict[tuple[str, str], list[CallPlace]] = field(default_factory=dict)
     nonce: str = field(default_factory=new_nonce)
     is_report_outdated: bool = False
