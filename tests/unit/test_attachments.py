@@ -742,8 +742,10 @@ class TestWhatPeopleSend:
 
         assert "values" in draft_error(show.Json(tmp_path / "a.json"))
 
-    def test_a_diff_says_that_it_cannot_compare_secrets(self) -> None:
-        assert draft(show.Diff({"key": SecretStr("a")}, {"key": SecretStr("b")})).details["has_secrets"]
+    @pytest.mark.parametrize("retries", [1, 2])
+    def test_a_diff_says_that_it_cannot_compare_secrets(self, retries: int) -> None:
+        before, after = {"key": SecretStr("a"), "retries": 1}, {"key": SecretStr("b"), "retries": retries}
+        assert draft(show.Diff(before, after)).details["has_secrets"]
 
     def test_long_rows_with_only_commas_in_common_are_not_compared_word_by_word(self) -> None:
         before, after = (",".join(map(str, range(start, start + 90))) for start in (100, 200))

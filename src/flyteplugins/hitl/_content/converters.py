@@ -244,7 +244,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
     shown_rows = rows_that_fit(rows[:MAX_DIFF_ROWS])
-    has_secrets = not is_text and not rows and any(_MASK in line for line in old)
+    has_secrets = not is_text and any(_MASK in line for line in old)
     return Draft(
         kind="diff",
         files=tuple(files),
