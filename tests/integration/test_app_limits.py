@@ -28,7 +28,7 @@ from flyte.io import File
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from tests.support.pages import Page, parse_problem
-from tests.support.proxies import Fault, fault_proxy, matching
+from tests.support.proxies import TRIES_PER_READ, Fault, fault_proxy, matching
 from tests.support.sites import ALWAYS, UNKNOWN_ID, Asker, FaultySite, LocalApp, Question, Site, local_app, running_site
 from tests.support.stores import RunningStore, use_env
 
@@ -518,7 +518,7 @@ def test_upload_works_if_the_store_fails_to_send_the_key_once(s3_server: Running
         local_app(s3_server.fresh()) as app,
     ):
         link = app.ask(File)
-        proxy.fail(matching("GET", "signing.json"), Fault.status(403), 1)
+        proxy.fail(matching("GET", "signing.json"), Fault.status(403), TRIES_PER_READ)
         reply = httpx.post(f"{app.endpoint}/upload/{link.request_id}?token={link.token}", content=b"x", timeout=30)
         assert reply.status_code == 201
 

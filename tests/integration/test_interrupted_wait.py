@@ -20,7 +20,7 @@ import pytest
 
 import flyteplugins.hitl as hitl
 from tests.promises.events import send_json
-from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, fault_proxy, matching
+from tests.support.proxies import NO_SUCH_KEY, TRIES_PER_READ, Fault, FaultProxy, fault_proxy, matching
 from tests.support.scripts import Link
 from tests.support.stores import RunningStore, read_objects, use_env
 from tests.support.task_contexts import entered, task_context
@@ -277,7 +277,7 @@ async def test_an_interrupted_question_is_closed_after_an_outage(
     proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shorten(monkeypatch, abandoned_question=0.01)
-    proxy.fail(matching("GET", "/requests/"), Fault.status(403))
+    proxy.fail(matching("GET", "/requests/"), Fault.status(403), times=TRIES_PER_READ)
 
     await interrupt("waiting", proxy)
 
@@ -324,7 +324,7 @@ async def test_a_question_that_is_interrupted_between_two_tries_is_closed(
 ) -> None:
     shorten(monkeypatch, abandoned_question=0.01)
     proxy.fail(matching("PUT", "/requests/"), Fault.drop_reply())
-    proxy.fail(matching("GET", "/requests/"), Fault.status(403))
+    proxy.fail(matching("GET", "/requests/"), Fault.status(403), times=TRIES_PER_READ)
     asking = asyncio.create_task(hitl.approve.aio("Deploy?"))
     while "Trying again" not in caplog.text:  # noqa: ASYNC110
         await asyncio.sleep(0.01)

@@ -24,7 +24,7 @@ from flyteplugins.hitl.errors import AppUnavailable, StoreUnavailable
 from tests.support.cli import COMMAND
 from tests.support.flyte_backend import AppService, flyte_backend
 from tests.support.fork_server import run_python
-from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, Headers, fault_proxy, matching
+from tests.support.proxies import NO_SUCH_KEY, TRIES_PER_READ, Fault, FaultProxy, Headers, fault_proxy, matching
 from tests.support.stores import RunningStore, open_store, use_env
 from tests.support.task_contexts import entered, task_context
 from tests.support.time_limits import shorten
@@ -205,9 +205,9 @@ async def test_slow_tries_do_not_use_up_the_time_to_retry(proxy: FaultProxy, mon
     event = await hitl.new_event.aio("deploy", data_type=bool)
     shorten(monkeypatch, counted_per_try=0)
     monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "2")
-    proxy.fail(matching("GET", "/responses/"), Fault.status(403))
+    proxy.fail(matching("GET", "/responses/"), Fault.status(403), times=TRIES_PER_READ)
     proxy.fail(matching("GET", "/responses/"), Fault.hang(2))
-    proxy.fail(matching("GET", "/responses/"), Fault.status(403))
+    proxy.fail(matching("GET", "/responses/"), Fault.status(403), times=TRIES_PER_READ)
 
     assert await event.status.aio() == "pending"
 

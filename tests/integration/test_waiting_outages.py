@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import collections
 import logging
 import os
 from collections.abc import Iterator
@@ -15,7 +16,7 @@ import flyteplugins.hitl as hitl
 from tests.promises.events import send_json
 from tests.support import cli
 from tests.support.apps import running_app
-from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
+from tests.support.proxies import TRIES_PER_READ, Fault, FaultProxy, fault_proxy, matching
 from tests.support.records import SOME_TIME, read_record, write_record
 from tests.support.stores import RunningStore, use_env
 from tests.support.time_limits import shorten
@@ -133,6 +134,21 @@ async def test_an_answer_to_another_process_is_noticed_at_any_poll_interval(
             assert (await asyncio.wait_for(wait, MAX_SECONDS)).value == number
 
 
+async def test_an_answer_is_validated_if_every_other_read_is_refused(proxy: FaultProxy) -> None:
+    event = await ask(validate=lambda hours: True)
+    arguments = ("answer", event.request_id, "7")
+    assert (await asyncio.to_thread(cli.hitl, *arguments, store=os.environ["FLYTE_HITL_STORE"])).code == 0
+    reads = collections.Counter[str]()
+
+    def is_refused(method: str, path: str, _: object) -> bool:
+        reads[path] += method == "GET" and "prefix=" not in path
+        return method == "GET" and reads[path] % 2 == 1
+
+    proxy.fail(is_refused, Fault.status(403), times=10_000)
+
+    assert await asyncio.wait_for(event.wait.aio(), MAX_SECONDS) == 7
+
+
 async def test_the_command_line_keeps_waiting_for_a_validation(
     proxy: FaultProxy, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -140,7 +156,7 @@ async def test_the_command_line_keeps_waiting_for_a_validation(
         return any("/doorbells/" in path for _, path in proxy.requests)
 
     event = await ask(validate=lambda hours: True)
-    proxy.fail(lambda _, path, __: "/responses/" in path and is_saved(), Fault.status(403))
+    proxy.fail(lambda _, path, __: "/responses/" in path and is_saved(), Fault.status(403), times=TRIES_PER_READ)
     arguments = ("answer", event.request_id, "7", "--wait")
     answering = asyncio.create_task(asyncio.to_thread(cli.hitl, *arguments, store=os.environ["FLYTE_HITL_STORE"]))
     while not answering.done() and "read the result" not in caplog.text:  # noqa: ASYNC110

@@ -66,6 +66,9 @@ class Fault:
         return cls("hang", seconds=seconds)
 
 
+TRIES_PER_READ = 5
+"""How many refusals in a row it takes to make one read of a record fail."""
+
 NO_SUCH_KEY = Fault.status(404, b"<Error><Code>NoSuchKey</Code></Error>")
 """A false 404 from the store itself, not from its gateway."""
 

@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from functools import partial
 from typing import Any, Literal
 
 from pydantic import JsonValue, ValidationError
@@ -34,7 +33,7 @@ from .._storage.records import (
     canonical_json,
     path_by_origin,
 )
-from .._storage.store import AppendOnlyLog, Clock, Store, new_nonce, retry_if_refused
+from .._storage.store import AppendOnlyLog, Clock, Store, new_nonce
 from .._text import quoted, short_repr
 from ..errors import (
     DamagedRecord,
@@ -307,8 +306,7 @@ class PendingAnswers:
         """
         length = await self._answers.length()
         recent = range(length)[-_MAX_RESENDS:]
-        reads = (retry_if_refused(partial(self._answers.read, number)) for number in recent)
-        entries = [entry for entry in await asyncio.gather(*reads) if entry is not None]
+        entries = [entry for entry in await asyncio.gather(*map(self._answers.read, recent)) if entry is not None]
         if len(entries) < len(recent):
             raise StoreUnavailable(f"Some answers in {self._folder} are missing. Check that the store is up.")
         earlier = [number for number, entry in zip(recent, entries, strict=True) if entry.nonce == response.nonce]

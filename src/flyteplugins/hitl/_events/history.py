@@ -6,12 +6,11 @@ import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
-from functools import partial
 
 from .._core.concurrency import Once, gather_limited
 from .._core.types import Channel
 from .._storage.records import LARGE_BYTES, Request, Response, path_by_origin
-from .._storage.store import Store, retry_if_refused
+from .._storage.store import Store
 from ..errors import DamagedRecord
 
 _FOLDER = "requests"
@@ -43,7 +42,7 @@ async def list_requests(store: Store, origin_id: str, found: dict[str, Request])
 
     async def read(path: str) -> None:
         with suppress(DamagedRecord):
-            request = await retry_if_refused(partial(store.read_expected, path, Request))
+            request = await store.read_expected(path, Request)
             # Someone may have copied a record within its folder.
             if request is not None and request_path(request.request_id) == path:
                 found[path] = request

@@ -386,7 +386,7 @@ class ItemStore:
 
     async def _read(self, chunk: Chunk) -> Items:
         path = _items_path(chunk.digest)
-        found = await retry_if_refused(partial(self._store.read_expected, path, Items))
+        found = await self._store.read_expected(path, Items)
         if found is None or (found.digest(), len(found.items)) != (chunk.digest, chunk.count):
             problem = "is missing" if found is None else "contains different items than the question"
             raise DamagedRecord(f"{path} {problem}, so the review can't be shown. Ask again to continue.")
@@ -508,8 +508,8 @@ class Progress:
         at_once, has_skipped = 1, False
         while True:
             numbers = range(state.number, state.number + at_once)
-            reads = (partial(self._store.read, _batch_path(request_id, number), Batch) for number in numbers)
-            read = await asyncio.gather(*map(retry_if_refused, reads))
+            reads = (self._store.read(_batch_path(request_id, number), Batch) for number in numbers)
+            read = await asyncio.gather(*reads)
             # Entries after a gap were written during this round, so the next round reads them.
             batches = [batch for batch in read[: read.index(None) if None in read else None] if batch is not None]
             if batches:

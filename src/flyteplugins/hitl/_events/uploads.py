@@ -10,7 +10,6 @@ import unicodedata
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from dataclasses import replace
-from functools import partial
 from itertools import islice
 from tempfile import SpooledTemporaryFile
 from typing import Any
@@ -25,7 +24,7 @@ from .._forms.frames import FrameChanges, FrameTable, parse_changes, read_change
 from .._forms.validation import MAX_PROBLEMS, ROOT, InvalidValue, count_parts
 from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
 from .._storage.records import Question, StoredFile, UploadRecord
-from .._storage.store import Clock, Store, new_nonce, retry_if_refused
+from .._storage.store import Clock, Store, new_nonce
 from .._text import quoted, truncate
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, MediaTypeRefused, UploadNotFound, UploadTooLarge
 from .answers import invalid_answer
@@ -129,7 +128,7 @@ class Uploads:
 
         async def find(upload_id: str) -> UploadRecord | None:
             try:
-                return await retry_if_refused(partial(self.read, request_id, upload_id))
+                return await self.read(request_id, upload_id)
             except UploadNotFound:
                 return None
 
