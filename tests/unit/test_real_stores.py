@@ -248,6 +248,13 @@ async def test_a_call_fails_after_its_time_limit(
 
 
 @pytest.mark.slow
+async def test_a_write_to_a_missing_bucket_fails_with_that_cause(proxy: FaultProxy, proxied: Store) -> None:
+    proxy.fail(matching(), Fault.status(404, b"<Error><Code>NoSuchBucket</Code></Error>"), times=ALWAYS)
+
+    with pytest.raises(StoreUnavailable, match="no such bucket"):
+        await proxied.create(PATH, note())
+
+
 async def test_a_store_that_lets_two_writers_win_is_refused() -> None:
     with rclone() as server, use_env(server.environment):
         url = server.fresh()

@@ -48,6 +48,9 @@ CALL_SECONDS = 15.0
 RETRY_PAUSES = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 """Pauses between tries, in seconds. obstore itself retries for about 0.1 seconds only."""
 
+_REFUSED_READS = 4
+"""How often a read is repeated after status 401 or 403, which may come from one bad server among several."""
+
 _CLIENT_OPTIONS: dict[str, Any] = {"timeout": "5s", "connect_timeout": "3s"}
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
@@ -187,7 +190,13 @@ class Backend:
                 await self.check_missing(path, error)
                 return None
 
-        content = await self.retry(read, "read", path)
+        async def read_despite_refusals() -> bytes | None:
+            for _ in range(_REFUSED_READS):
+                with contextlib.suppress(PermissionDeniedError, UnauthenticatedError):
+                    return await read()
+            return await read()
+
+        content = await self.retry(read_despite_refusals, "read", path)
         if self.folder is None:
             return content
         if content is None and await self.folder.is_folder(path):

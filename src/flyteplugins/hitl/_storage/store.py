@@ -11,7 +11,6 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
-from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from .._core.concurrency import Slots, in_thread, jitter, store_slot, with_timeout
@@ -194,7 +193,7 @@ class Store:
 
     async def _get_record(self, path: str) -> bytes | None:
         for _ in range(_TRIES):
-            content = await retry_if_refused(partial(self.backend.get, path))
+            content = await self.backend.get(path)
             if content is None or self.backend.folder is not None or not content[:100].lstrip().startswith(b"<"):
                 return content
         shown = self.backend.display_path(path)
