@@ -6,6 +6,7 @@ from typing import Any
 
 import httpx
 import pytest
+from pydantic import SecretStr
 
 from flyteplugins.hitl import show
 from tests.support.files import GIF, HTML, MP4, PDF, SVG, png, wav
@@ -198,6 +199,14 @@ def test_attachment_with_two_files_has_two_addresses(site: Site) -> None:
 
     assert get(site, link).content == b"what was"
     assert get(site, link, file=1).content == b"what is to be"
+
+
+@pytest.mark.parametrize("before", [{"key": SecretStr("a"), "n": 1}, {"key": SecretStr("a"), "n": 2}, {"key": None}])
+def test_a_diff_says_that_it_cannot_compare_secrets(site: Site, before: dict[str, Any]) -> None:
+    page = httpx.get(asked(site, show.Diff(before, {"key": SecretStr("b"), "n": 1})).form_url).text
+
+    assert "Secrets aren’t compared" in page
+    assert "No changes." not in page
 
 
 def test_token_of_another_question_is_rejected(site: Site) -> None:

@@ -27,7 +27,7 @@ from flyte.io import File
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from PIL import Image as Pillow
-from pydantic import BaseModel, SecretStr
+from pydantic import BaseModel
 
 from flyteplugins.hitl import show
 from flyteplugins.hitl._content import store_attachments
@@ -276,6 +276,10 @@ class TestText:
         assert made.preview.endswith(b"\n")
         assert file_content(made) == text.encode()
         assert made.details == {"is_cut": True, "shown_bytes": len(made.preview)}
+
+    def test_a_long_line_in_another_encoding_has_a_preview(self, tmp_path: Path) -> None:
+        (tmp_path / "old.txt").write_bytes(("я" * 90_000).encode("cp1251"))
+        assert draft(show.Text(tmp_path / "old.txt")).preview
 
     def test_invalid_utf8_is_only_replaced_in_the_preview(self, tmp_path: Path) -> None:
         file = tmp_path / "old.txt"
@@ -741,11 +745,6 @@ class TestWhatPeopleSend:
         (tmp_path / "a.json").write_text("[" + "[[[]]]," * 500_000 + "0]")
 
         assert "values" in draft_error(show.Json(tmp_path / "a.json"))
-
-    @pytest.mark.parametrize("retries", [1, 2])
-    def test_a_diff_says_that_it_cannot_compare_secrets(self, retries: int) -> None:
-        before, after = {"key": SecretStr("a"), "retries": 1}, {"key": SecretStr("b"), "retries": retries}
-        assert draft(show.Diff(before, after)).details["has_secrets"]
 
     def test_long_rows_with_only_commas_in_common_are_not_compared_word_by_word(self) -> None:
         before, after = (",".join(map(str, range(start, start + 90))) for start in (100, 200))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import hashlib
 import json
 import logging
@@ -81,7 +82,7 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
         raise CannotShow(f"it is {type_of(shown.text)}, not text. Pass text, or the path of a file.")
     preview = source.head(limit + 1) or b"(empty)"
     if revealed_size(preview.decode(errors="replace")) > PREVIEW_BYTES:
-        limit = PREVIEW_BYTES // 8  # A byte that is spelled out takes up to eight.
+        limit = PREVIEW_BYTES // 8  # One byte can become eight, as in `<U+000C>`.
     details: dict[str, JsonValue] = {"is_cut": len(preview) > limit}
     if len(preview) > limit:
         preview = _whole_lines(preview[:limit])
@@ -103,7 +104,7 @@ def _text_source(content: str) -> Source:
 def _whole_lines(head: bytes) -> bytes:
     """Drops the incomplete last line, or the incomplete last character if there is only one line."""
     end = head.rfind(b"\n") + 1
-    return head[:end] if end else head.decode(errors="ignore").encode()
+    return head[:end] if end else head[: codecs.utf_8_decode(head, "replace", False)[1]]
 
 
 # JSON
@@ -244,7 +245,7 @@ def diff(shown: Diff, workspace: Workspace) -> Draft:
     is_too_long = max(len(old), len(new)) > MAX_DIFF_LINES or max(len(before), len(after)) > MAX_DIFF_BYTES
     rows = [] if is_too_long else list(_diff_rows(old, new))
     shown_rows = rows_that_fit(rows[:MAX_DIFF_ROWS])
-    has_secrets = not is_text and any(_MASK in line for line in old)
+    has_secrets = not is_text and any(_MASK in line for line in (*old, *new))
     return Draft(
         kind="diff",
         files=tuple(files),
