@@ -234,11 +234,11 @@ class TemporaryFile:
 
 
 def _entries(folder: Path | str) -> Iterator[os.DirEntry[str]]:
-    """Like `rglob`, which would keep all names of a folder in memory."""
-    with contextlib.suppress(FileNotFoundError), os.scandir(folder) as entries:
+    """Like `rglob`, but doesn't keep a folder's names in memory."""
+    with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError), os.scandir(folder) as entries:
         for entry in entries:
             yield entry
-            if entry.is_dir():
+            if entry.is_dir(follow_symlinks=False):
                 yield from _entries(entry.path)
 
 
