@@ -546,6 +546,13 @@ def test_one_client_cannot_fill_the_temporary_disk(cramped: LocalApp, path: str)
         assert httpx.post(f"{cramped.endpoint}/submit/json", json=body, timeout=60).status_code == 200
 
 
+def test_requests_without_credentials_get_a_smaller_share_of_the_disk(cramped: LocalApp) -> None:
+    link = cramped.ask(str, max_characters=4 * MB)
+    access, value = {"request_id": link.request_id, "token": link.token}, {"value": "x" * 3 * MB}
+    assert httpx.post(f"{cramped.endpoint}/submit/json", json=value, timeout=60).status_code == 429
+    assert httpx.post(f"{cramped.endpoint}/submit/json", json=access | value, timeout=60).status_code == 200
+
+
 def test_form_with_files_only_uses_its_share_of_the_disk(cramped: LocalApp) -> None:
     link = cramped.ask(File)
     access, address = {"request_id": link.request_id, "token": link.token}, f"{cramped.endpoint}/submit"
