@@ -138,9 +138,8 @@ def test_a_script_avoids_a_port_to_which_a_browser_is_still_connected() -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets a listener move to another port.")
 def test_a_script_avoids_a_port_with_a_half_open_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        ports, "_has_suspect_clients", lambda *_, **__: False
-    )  # Another user can remove the client's end.
+    # Another user can remove the client's end.
+    monkeypatch.setattr(ports, "_has_suspect_clients", lambda *_, **__: False)
     with socket.socket() as stranger, socket.socket() as client:
         stranger.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)
         stranger.bind((ports.LOOPBACK, 0))

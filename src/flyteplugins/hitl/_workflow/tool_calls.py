@@ -60,8 +60,8 @@ class ToolCall:
        tool had started, that retry gets its own ID and records, and a restart skips ahead to it.
     2. A restarted agent may replay both the call and its retry. So if rule 1 applied to a call in an earlier attempt,
        each new identical call after it needs a person, who is warned.
-    3. What looked like a retry may have been a new call. Then each identical call gets the next one's question. So once
-       one of them is declined, the later ones can't use an approval that was given without the warning.
+    3. What looked like a retry may have been a new call. After a restart, each identical call then gets the next
+       call's question. So calls that start after a decline ask again, with the warning.
 
     The records of a call:
 
@@ -92,7 +92,7 @@ class ToolCall:
         context.warn_if_task_is_lost(tool.name)
         protect_flyte_log()  # Even a recorded result may contain a person's text.
         self._content, self._enclosing = self._digest(self._proposed), context.enclosing_block.get()
-        self._may_be_declined = self._content in self._attempt.declined_calls
+        self._follows_decline = self._content in self._attempt.declined_calls
         # Count before the first `await`, so that concurrent calls are counted in the order of the calls.
         origin = context.within_block(self._caller)
         retried = self._take_number(self._enclosing) or self._take_number(origin.action)
@@ -303,7 +303,7 @@ class ToolCall:
         if await self._may_repeat_a_call_elsewhere():
             self._attempt.uncertain_calls.add(self._content)
         # A question must keep its text after a restart, with or without the warning, or its answer would be lost.
-        if self._may_be_declined or (self._content in self._attempt.uncertain_calls and not await self._has("asked")):
+        if self._follows_decline or (self._content in self._attempt.uncertain_calls and not await self._has("asked")):
             await self._create(f"{self._id}/warned", Record(nonce=new_nonce()))
         self._may_have_run = earlier is not None or await self._has("warned")
         decided_by, request_id = await self._decider(), None

@@ -73,7 +73,7 @@ class EmbeddedApp:
     def _close_sockets(self) -> None:
         self._listener.close()
         self._reserved.close()
-        connections, self._connections = self._connections, set()  # The next fork must not replace other files.
+        connections, self._connections = self._connections, set()  # A later fork must skip reused descriptors.
         for connection in tuple(connections):
             # Replace it instead of closing it, because its socket object would close the descriptor again.
             with suppress(OSError, AttributeError), open(os.devnull, "rb") as nothing:  # It may be closing.

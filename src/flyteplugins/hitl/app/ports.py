@@ -46,7 +46,7 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
         with ExitStack() as unsafe:
             try:
                 listener, reserved = unsafe.enter_context(bind(LOOPBACK, port)), unsafe.enter_context(ExitStack())
-                # Check before reserving, too. A connection that completes before this check makes the reservation fail.
+                # Check before and after reserving. If a connection completes before this check, the reservation fails.
                 if _has_half_open_connection(port):
                     continue
                 is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
@@ -201,10 +201,10 @@ def _has_suspect_clients(port: int, *, is_listening: bool) -> bool:
 
 
 def _sockets_at(host: str, port: int, end: int, states: Iterable[int]) -> Iterator[tuple[int, int, int]]:
-    """Yields the state, unread bytes and user of each socket from or to an address, or raises `OSError`.
+    """Yields the state, unread bytes and user of each socket from or to an address.
 
     The kernel sends long lists in parts, and another user can make it skip a socket between two parts. So this asks
-    for a short list instead of reading `_sockets`.
+    for a short list instead of reading `_sockets`. Without netlink, it raises `OSError`.
     """
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     address = socket.inet_pton(family, host)

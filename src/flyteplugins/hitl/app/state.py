@@ -257,7 +257,7 @@ async def reserve_disk(connection: HTTPConnection, size: int) -> None:
     """Lets a request have `size` bytes in temporary files, until `release_disk`.
 
     An owner may use as much space as is still free. So one gets a lot, but always leaves some for others.
-    Requests without credentials get much less, because an owner could send those, too.
+    Requests without credentials get much less, because anyone can send them on top of their own share.
 
     Raises:
         TooManyRequests: The owner has used up their share.
