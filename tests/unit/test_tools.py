@@ -342,6 +342,28 @@ async def test_a_declined_call_does_not_take_the_question_of_a_later_one(attempt
     assert [AGAIN in each.prompt for each in asked] == [False, False, False, True]
 
 
+@pytest.mark.anyio
+async def test_declining_to_repeat_a_call_keeps_the_question_of_the_next_one(attempt: Attempt) -> None:
+    @hitl.requires_approval
+    async def deploy() -> object:
+        return object()  # This can't be recorded.
+
+    with answers({"deploy": in_turn(True, left_open(), False)}) as asked:
+        with attempt():
+            await deploy()
+            second = asyncio.create_task(deploy())
+            while len(asked) < 2:  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+            second.cancel()
+            await asyncio.wait([second])
+        with attempt():
+            with pytest.raises(hitl.Declined, match="may have run already"):
+                await deploy()
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(deploy(), 1)
+    assert (len(asked), asked[1].status) == (3, hitl.Status.PENDING)
+
+
 def test_a_call_after_a_failure_needs_a_person_if_it_may_be_an_earlier_one(attempt: Attempt) -> None:
     runs: list[int] = []
 

@@ -79,7 +79,8 @@ class Attempt:
         unsent_attachments: The `show=` values of failed questions. Kept so that Python doesn't reuse their `id()`.
         seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
-        declined_calls: The hashes of uncertain calls that a person has declined.
+        shifted_calls: The hashes of tool calls that may get the question of the next identical call.
+        declined_calls: Those of `shifted_calls` for which a person has declined a call.
         unfinished_calls: The tool calls that a retry can take over, by enclosing block or action, and by hash.
         nonce: Identifies the records that this attempt wrote.
     """
@@ -89,6 +90,7 @@ class Attempt:
     unsent_attachments: list[object] = field(default_factory=list)
     seen_calls: set[str] = field(default_factory=set)
     uncertain_calls: set[str] = field(default_factory=set)
+    shifted_calls: set[str] = field(default_factory=set)
     declined_calls: set[str] = field(default_factory=set)
     unfinished_calls: dict[tuple[str, str], list[CallPlace]] = field(default_factory=dict)
     nonce: str = field(default_factory=new_nonce)

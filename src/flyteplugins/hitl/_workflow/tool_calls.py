@@ -122,13 +122,15 @@ class ToolCall:
             was_retried |= await self._skip_failed_tries()
             await self._prepare()
             was_retried &= self._id == self._numbered_id  # With a key, the number doesn't matter.
+            if was_retried:
+                self._attempt.shifted_calls.add(self._content)
             may_run = await self._claim()
         except BaseException as error:
             is_answer = isinstance(error, Declined) and self._was_asked
             if (isinstance(error, Declined) and self._may_have_run) or (is_answer and was_retried):
                 # If the model tries again, no rule may let that call through.
                 self._attempt.uncertain_calls.add(self._content)
-            if is_answer and self._content in self._attempt.uncertain_calls:
+            if is_answer and self._content in self._attempt.shifted_calls:
                 self._attempt.declined_calls.add(self._content)
             if not is_answer:
                 self._leave_number(self._place, self._enclosing)
