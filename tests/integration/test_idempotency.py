@@ -16,6 +16,7 @@ from pathlib import Path
 from types import GenericAlias
 from typing import Any, Literal
 
+import flyte
 import httpx
 import pytest
 from flyte.io import File
@@ -271,6 +272,30 @@ def test_the_order_of_a_dict_does_not_make_a_new_question(attempt: Attempt, opti
             return hitl.new_event("publish", **options(metrics)).request_id
 
     assert request_id(recall=0.7, f1=0.8) == request_id(f1=0.8, recall=0.7) != request_id(f2=0.8, recall=0.7)
+
+
+def test_a_restart_does_not_swap_identical_questions_for_different_people(attempt: Attempt) -> None:
+    def ask_each(*people: str) -> dict[str, hitl.Event[Any]]:
+        with attempt():
+            return {each: ask("Pay?", notify=f"json://127.0.0.1:1/{each}") for each in people}
+
+    before, after = ask_each("ana", "bob"), ask_each("bob", "ana")
+
+    for person, event in after.items():
+        assert (event.request_id, event.status()) == (before[person].request_id, "pending")
+        event.cancel()
+
+
+def test_rotating_a_secret_address_keeps_the_question(attempt: Attempt, monkeypatch: pytest.MonkeyPatch) -> None:
+    def ask_at(path: str) -> hitl.Event[Any]:
+        monkeypatch.setenv("FINANCE", f"json://127.0.0.1:1/{path}")
+        with attempt():
+            return ask("Pay?", notify=flyte.Secret("finance", as_env_var="FINANCE"))
+
+    old, new = ask_at("old"), ask_at("new")
+
+    assert old.request_id == new.request_id
+    new.cancel()
 
 
 @pytest.mark.parametrize(("manager", "leads_on"), [("ana", True), ("bob", False)])

@@ -81,6 +81,15 @@ def parse_addresses(notify: object) -> list[Address]:
     )
 
 
+def named_recipients(notify: object) -> list[str]:
+    """The recipients that `notify=` names. For a secret, that is its variable, so that its URL can be rotated."""
+    if isinstance(notify, (list, tuple)):
+        return [name for each in notify for name in named_recipients(each)]
+    if isinstance(notify, flyte.Secret):
+        return [str(notify.as_env_var)]
+    return [] if notify is None else [each.url for each in parse_addresses(notify)]
+
+
 class Notifier:
     """Delivers the notifications of a process. Its methods return immediately."""
 

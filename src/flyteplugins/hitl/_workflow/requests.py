@@ -69,7 +69,7 @@ from ..errors import (
     InvalidParameter,
     StoreUnavailable,
 )
-from .notifications import parse_addresses
+from .notifications import named_recipients, parse_addresses
 from .runtime import Runtime, current_runtime
 
 logger = logging.getLogger("flyteplugins.hitl")
@@ -419,6 +419,10 @@ async def create_event(
                 partial(_with_content, runtime.service, retry, question, items, show, table)
             )
         fingerprint = question.fingerprint()
+        if key is None and (recipients := named_recipients(notify)):
+            # Otherwise, a restart could swap identical questions, and send one person's link to another.
+            recipients_id = (await retry(runtime.service.links)).recipients_id(recipients)
+            fingerprint = hashlib.sha256(f"{fingerprint} {recipients_id}".encode()).hexdigest()
         reuse_turn(fingerprint, "complete")
         occurrence = 1
         if key is None:
