@@ -7,8 +7,10 @@ is printed and opened. Connections wait in the kernel's queue in the meantime.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import secrets
+import signal
 import socket
 import sys
 import threading
@@ -27,8 +29,10 @@ from .._core.settings import Settings
 from .._events.service import Service
 from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of, take_port
 
+logger = logging.getLogger("flyteplugins.hitl")
+
 _START_SECONDS = 60.0  # How long a browser has to start.
-_STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
+_STOP_SECONDS = 20.0  # The app stops by itself after half of this, unless the disk hangs.
 
 
 class EmbeddedApp:
@@ -57,6 +61,11 @@ class EmbeddedApp:
         """Starts the thread, unless it's already running."""
         if self._thread.ident is None:
             self._thread.start()
+            if "matplotlib.backends._backend_tk" in sys.modules:
+                logger.warning(
+                    "pyplot is using Tk, which can crash a script that has other threads, such as those that show "
+                    'forms. Call `matplotlib.use("Agg")` before you plot.'
+                )
 
     def open_browser(self, inbox_key: str) -> None:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
@@ -82,6 +91,9 @@ class EmbeddedApp:
     def _run(self) -> None:
         from .server import EmbeddedServer
 
+        if hasattr(signal, "SIGPIPE"):
+            # If the script has restored the default handler, a client could kill it by hanging up.
+            signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGPIPE})
         server = EmbeddedServer(self._service, self._settings, self._is_stopped)
         self._connections = server.server_state.connections
         server.run([self._listener])

@@ -45,6 +45,7 @@ from .state import Proofs, max_connections, running_servers
 logger = logging.getLogger("flyteplugins.hitl.app")
 
 _CONFIRMATION_SECONDS = 3.0  # How long a finished script waits for browsers to load the confirmation.
+_STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
 _SHUTDOWN_SECONDS = 8  # For open requests. Kubernetes and Docker kill a process after 10 seconds or more.
 
 SILENT_SECONDS = 15.0
@@ -348,8 +349,9 @@ class EmbeddedServer(_Server):
 
     async def on_tick(self, counter: int) -> bool:
         if self._is_stopped.is_set():
-            # Anyone can keep a request running until the script exits anyway.
-            self._proofs_end_at = min(self._proofs_end_at, time.monotonic() + 2 * _CONFIRMATION_SECONDS)
+            if self._proofs_end_at == math.inf:  # Anyone can keep a request running until the app aborts it.
+                self._proofs_end_at = time.monotonic() + 2 * _CONFIRMATION_SECONDS
+                asyncio.get_running_loop().call_later(_STOP_SECONDS, self._abort)
             self._proofs.have_ended |= time.monotonic() >= self._proofs_end_at
             # A request that is still running may be the answer that ended the script.
             if self.server_state.tasks:
@@ -359,6 +361,14 @@ class EmbeddedServer(_Server):
                 self._proofs.have_ended |= not self._unconfirmed or time.monotonic() >= self._stop_at
                 self.should_exit = self._proofs.have_ended and not self._proofs.seconds_to_keep_port()
         return await super().on_tick(counter)
+
+    def _abort(self) -> None:
+        """Stops now. A request that is still running while Python exits could crash the process."""
+        self.should_exit = self.force_exit = True
+        for server in self.servers:
+            server.close()
+        for connection in tuple(self.server_state.connections):
+            connection.transport.abort()
 
     def run(self, sockets: list[socket.socket] | None = None) -> None:
         run_sync(self.serve(sockets=sockets))
