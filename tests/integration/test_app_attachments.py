@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import httpx
+import pandas as pd
 import pytest
 from pydantic import SecretStr
 
@@ -207,6 +208,13 @@ def test_a_diff_says_that_it_cannot_compare_secrets(site: Site, before: dict[str
 
     assert "Secrets aren’t compared" in page
     assert "No changes." not in page
+
+
+@pytest.mark.parametrize(("length", "is_cut"), [(500, False), (501, True)])
+def test_a_table_says_if_cells_are_cut(site: Site, length: int, is_cut: bool) -> None:
+    page = httpx.get(asked(site, pd.DataFrame({"note": ["x" * length]})).form_url).text
+
+    assert ("Long cells are cut off" in page) is is_cut
 
 
 def test_token_of_another_question_is_rejected(site: Site) -> None:

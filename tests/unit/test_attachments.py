@@ -26,6 +26,7 @@ import pytest
 from flyte.io import File
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from matplotlib.backends.backend_agg import FigureCanvasAgg
 from PIL import Image as Pillow
 from pydantic import BaseModel
 
@@ -262,6 +263,29 @@ class TestFiles:
         (tmp_path / name).write_bytes(PDF)
 
         assert draft(tmp_path / name).files[0].file_name == valid
+
+
+def test_a_download_that_fails_halfway_is_not_used(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Interrupted(io.BytesIO):
+        def read(self, size: int | None = -1) -> bytes:
+            if self.tell():
+                raise ValueError("The server doesn't support range requests.")
+            return super().read(4)
+
+    monkeypatch.setattr(File, "open_sync", lambda *_: Interrupted(b"a,b\n1,2\n"))
+
+    assert "can't be read" in draft_error(show.Table(File(path="https://example.org/costs.csv")))
+
+
+def test_a_figure_is_drawn_without_its_window() -> None:
+    class WindowCanvas(FigureCanvasAgg):
+        def print_figure(self, *args: Any, **kwargs: Any) -> None:
+            raise RuntimeError("main thread is not in main loop")
+
+    canvas = WindowCanvas(figure := matplotlib.figure.Figure())
+
+    assert draft(figure).kind == "image"
+    assert figure.canvas is canvas
 
 
 class TestText:
@@ -727,6 +751,16 @@ class TestWhatPeopleSend:
         path.write_text(content)
 
         assert draft(File(path=str(path), name=name)).kind == "text"
+
+    def test_an_upload_cannot_pick_its_delimiter(self, tmp_path: Path) -> None:
+        path = tmp_path / "uploads" / ("a" * 26) / ("b" * 26)
+        path.parent.mkdir(parents=True)
+        path.write_text("a\tb,c\n1\t2,3\n")
+        upload = File(path=str(path), name="payments.tsv")
+
+        assert preview_json(draft(show.Table(upload)))["rows"] == [["1\t2", "3"]]
+        assert preview_json(draft(show.Table(upload, name="payments.tsv")))["rows"] == [["1", "2,3"]]
+        assert draft(upload).kind == "text"
 
     def test_text_shows_a_carriage_return_that_looks_like_a_line_break(self) -> None:
         assert draft(show.Text("-- a\rWHERE b\r\n")).preview == b"-- a<U+000D>WHERE b\r\n"

@@ -10,12 +10,14 @@ import re
 import shutil
 import stat
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, BinaryIO, TypeVar
 
 from pydantic import JsonValue
 
+from .._forms.files import UPLOAD_ID
 from .._storage.objects import folder_at, is_disk_down, is_disk_full, seconds_to_retry, without_secrets
 from .._text import type_of
 from ..errors import StoreUnavailable
@@ -182,6 +184,10 @@ def is_file(value: object) -> bool:
     return isinstance(value, os.PathLike) or is_a(value, "flyte", "File")
 
 
+def is_upload(value: Any) -> bool:
+    return is_a(value, "flyte", "File") and bool(re.search(rf"/uploads/[^/]+/{UPLOAD_ID.pattern}$", value.path))
+
+
 def source_of(value: Any, workspace: Workspace) -> Source:
     """Opens bytes, a path or a `flyte.io.File`, or raises `CannotShow`."""
     if is_a(value, "flyte", "File"):
@@ -228,6 +234,8 @@ def _download(value: Any, workspace: Workspace) -> Path:
         with value.open_sync("rb") as remote, copy.open("wb") as local:
             shutil.copyfileobj(remote, local, 4 * 1024 * 1024)
     except Exception as error:  # Each storage library raises its own errors.
+        with suppress(OSError):  # Otherwise, the next call would take this part for the whole file.
+            copy.unlink()
         if is_disk_full(error):
             raise
         if not isinstance(error, (ImportError, ValueError)):  # A retry doesn't fix a missing library or a bad URL.

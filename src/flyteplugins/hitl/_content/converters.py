@@ -17,7 +17,6 @@ from typing import Any
 from pydantic import BaseModel, JsonValue
 from pydantic_core import to_jsonable_python
 
-from .._forms.files import UPLOAD_ID
 from .._forms.stable import has_iterator, with_sorted_sets
 from .._forms.validation import check_json_cost
 from .._storage.records import SORTED_DIGEST
@@ -36,6 +35,7 @@ from .attachments import (
     is_a,
     is_file,
     is_source,
+    is_upload,
     preview_json,
     rows_that_fit,
     source_of,
@@ -271,7 +271,7 @@ def _lines_source(value: Any, workspace: Workspace) -> Source:
     if isinstance(value, str):
         return _text_source(value)
     source = source_of(value, workspace)
-    if source.size and source.media_type not in (TEXT, SVG) and not _is_upload(value):
+    if source.size and source.media_type not in (TEXT, SVG) and not is_upload(value):
         raise CannotShow(f"{value} is {source.media_type}, not text. Pass text files.")
     return source
 
@@ -391,9 +391,9 @@ def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
     """Chooses by content, unless the name says how the workflow will read the file."""
     source = source_of(value, workspace)
     if source.suffix in (".csv", ".tsv") and source.size:
-        return Table
+        return Text if source.suffix == ".tsv" and is_upload(value) else Table
     is_markdown = source.media_type == TEXT and source.suffix in (".md", ".markdown")
-    if (source.media_type == SVG or is_markdown) and _is_upload(value):
+    if (source.media_type == SVG or is_markdown) and is_upload(value):
         return Text  # Both formats can hide parts of a file from the person who checks it.
     if source.media_type == SVG and source.suffix not in (".svg", ""):
         return Text  # Source code may have an image in it.
@@ -405,7 +405,3 @@ def _class_for_source(value: Any, workspace: Workspace) -> type[Any]:
     if source.suffix == ".json" and source.size <= MAX_JSON_BYTES:
         return Json
     return Markdown if is_markdown else Text
-
-
-def _is_upload(value: Any) -> bool:
-    return is_a(value, "flyte", "File") and bool(re.search(rf"/uploads/[^/]+/{UPLOAD_ID.pattern}$", value.path))

@@ -157,12 +157,17 @@ def figure(shown: Figure, workspace: Workspace) -> Draft:
 
 
 def _matplotlib_png(shown: Any) -> bytes:
-    buffer = io.BytesIO()
+    from matplotlib.backends.backend_agg import FigureCanvasAgg
+
+    buffer, canvas = io.BytesIO(), shown.canvas
     try:
+        FigureCanvasAgg(shown)  # The canvas of a window only works in the main thread.
         # Leave out matplotlib's version: a retried task must produce the same file.
         shown.savefig(buffer, format="png", dpi=_DOTS_PER_INCH, bbox_inches="tight", metadata={"Software": None})
     except Exception as error:  # Drawing runs the author's code, such as formatters, and TeX.
         raise CannotShow(f"matplotlib can't draw it: {error}. Try `figure.savefig` to see why.") from None
+    finally:
+        shown.set_canvas(canvas)
     return buffer.getvalue()
 
 

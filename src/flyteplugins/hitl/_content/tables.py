@@ -5,9 +5,11 @@ from __future__ import annotations
 import codecs
 import csv
 import io
+import itertools
 import math
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, BinaryIO, TextIO
@@ -26,6 +28,7 @@ from .attachments import (
     Workspace,
     is_a,
     is_file,
+    is_upload,
     preview_json,
     rows_that_fit,
     source_of,
@@ -58,7 +61,7 @@ class Rows:
 
 def table(shown: Table, workspace: Workspace) -> Draft:
     try:
-        rows = _read_rows(shown.frame, shown.rows, workspace)
+        rows = _read_rows(shown, workspace)
         names = [truncate(name, MAX_CELL_CHARACTERS) for name in rows.columns[:MAX_COLUMNS]]
         columns = list(zip(names, rows.are_numbers, strict=False))
         cells = (
@@ -73,15 +76,23 @@ def table(shown: Table, workspace: Workspace) -> Draft:
     if not rows.columns:
         raise CannotShow("it has no columns. Leave it out, or show another table.")
     is_cut = len(first) < rows.count or len(columns) < len(rows.columns)
+    has_cut_cells = any(len(cell or "") > MAX_CELL_CHARACTERS for cell in itertools.chain(names, *first))
     return Draft(
         kind="table",
         files=(workspace.name_file(rows.source, shown.name),),
         preview=preview_json({"columns": columns, "rows": first}),
-        details={"rows": rows.count, "columns": len(rows.columns), "is_cut": is_cut},
+        details={
+            "rows": rows.count,
+            "columns": len(rows.columns),
+            "is_cut": is_cut,
+            **({"has_cut_cells": True} if has_cut_cells else {}),
+        },
     )
 
 
-def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
+def _read_rows(shown: Table, workspace: Workspace) -> Rows:
+    frame: Any = shown.frame
+    limit = shown.rows
     if is_a(frame, "pandas", "Series"):
         frame = frame.to_frame()
     if is_a(frame, "pandas", "DataFrame"):
@@ -91,7 +102,10 @@ def _read_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     if is_a(frame, "polars", "DataFrame"):
         return _polars_rows(frame, limit, workspace)
     if is_file(frame):
-        return _csv_rows(source_of(frame, workspace), limit)
+        source = source_of(frame, workspace)
+        # An uploader's file name must not pick the delimiter, because the workflow may use another one.
+        has_tabs = (shown.name or "").lower().endswith(".tsv") if is_upload(frame) else source.suffix == ".tsv"
+        return _csv_rows(source, limit, "\t" if has_tabs else ",")
     raise CannotShow(
         f"it is {type_of(frame)}, not a table. Pass a data frame from pandas or polars, or the path of a CSV file."
     )
@@ -108,6 +122,8 @@ def _write_csv(write: Callable[[BinaryIO], object], workspace: Workspace) -> Sou
         with path.open("wb") as file:
             write(file)
     except OSError:
+        with suppress(OSError):  # The part that was written would keep the disk full.
+            (workspace.get_folder() / "table.csv").unlink()
         write(buffer := io.BytesIO())
         return Source(content=buffer.getvalue(), media_type=CSV)
     return Source(content=path, media_type=CSV)
@@ -157,13 +173,13 @@ def _polars_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
     return Rows(frame.columns, are_numbers, first, len(frame), source)
 
 
-def _csv_rows(source: Source, limit: int) -> Rows:
+def _csv_rows(source: Source, limit: int, delimiter: str) -> Rows:
     """A CSV file, stored as it is."""
     rows: list[list[Cell]] = []
     count = 0
     try:
         with io.TextIOWrapper(source.open(), encoding="utf-8-sig", newline="") as file:
-            reader = _read_csv(file, "\t" if source.suffix == ".tsv" else ",")
+            reader = _read_csv(file, delimiter)
             names = next(reader, [])
             for count, row in enumerate(reader, 1):
                 if count <= limit:
