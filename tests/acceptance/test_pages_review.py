@@ -713,6 +713,22 @@ def test_the_decision_on_another_item_is_not_applied_to_similar_items(app: Local
     expect(page.get_by_role("dialog")).to_be_hidden()
 
 
+def test_applying_to_similar_items_keeps_decisions_that_failed_to_load(app: LocalApp, page: Page) -> None:
+    request = app.review(["cat"] * 4)
+    save_decisions(app, request, {1: False, 2: False})
+    page.route("**/progress?*", lambda route: route.fulfill(body=""))
+    page.goto(f"{app.link(request).url}&item=1")
+    page.get_by_role("button", name="Approve").click()
+    heading(page, 2, 4)
+    page.keyboard.press("k")
+    heading(page, 1, 4)
+    page.unroute("**/progress?*")
+
+    page.keyboard.press("a")
+
+    expect(page.get_by_role("dialog")).to_contain_text("to 1 more item")
+
+
 def test_a_closed_review_shows_the_decisions(app: LocalApp, page: Page) -> None:
     request = app.review(texts(250), initial=[True] * 250)
     app.answer(request, [number % 5 != 0 for number in range(250)])

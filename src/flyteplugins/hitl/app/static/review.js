@@ -421,7 +421,8 @@ class Review {
     if (this.isMoving) return undefined;
     const number = this.number;
     if (!this.decided.has(number)) return announce("Decide on this item first.");
-    const search = this.similarTo(number).catch(() => null);
+    // Load the decisions first. Otherwise, saved ones could look undecided, and be replaced.
+    const search = this.refresh().then(() => (this.isAway ? null : this.similarTo(number))).catch(() => null);
     if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you moved on during the search.");
     const alike = await search;
     if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
