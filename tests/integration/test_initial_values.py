@@ -511,6 +511,14 @@ def test_a_renamed_key_keeps_its_hidden_data() -> None:
     assert [(key, each._source) for key, each in event.wait().items()] == [("old", "page 2")]
 
 
+def test_a_row_that_was_removed_and_added_again_is_listed_as_a_change() -> None:
+    event = ask(dict[str, Line], {name: Line(Decimal(1)) for name in ("dev", "prod")})
+    form = FilledForm(event).press("remove:value:1").press("add:value")
+    form.type({"value.0.value.price": "2", "value.n0.key": "prod", "value.n0.value.price": "1"}).send()
+
+    assert {change.path for change in event.response().changes} == {"dev.price", "prod"}
+
+
 def test_swapped_keys_are_listed_as_changes_even_if_their_rows_look_the_same() -> None:
     event = ask(dict[str, Line], {name: Line(Decimal(1)) for name in ("prod", "dev", "test")})
     FilledForm(event).type({"value.0.key": "dev", "value.1.key": "prod", "value.2.value.price": "2"}).send()

@@ -172,7 +172,7 @@ def _pair_keys(
     names, renamed = list(before), set()
     if _are_possible(rows, len(before), len(after)):
         # A row that takes the key of another brings its own secrets and hidden data, even if it looks the same.
-        renamed = {name for name, row in zip(after, rows, strict=True) if row is not None and names[row] != name}
+        renamed = {name for name, row in zip(after, rows, strict=True) if row is None or names[row] != name}
     for name in dict.fromkeys((*before, *after)):
         if name in before and name in renamed:
             yield from ((name, None), (None, name))
