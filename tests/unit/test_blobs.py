@@ -165,6 +165,15 @@ async def test_a_stream_survives_a_network_error(s3_server: RunningStore) -> Non
         assert await read_upload(store) == sample_bytes(20_000_000)
 
 
+async def test_a_download_survives_a_refused_read(s3_server: RunningStore) -> None:
+    with fault_proxy(s3_server.port) as proxy, use_env(proxy.environment(s3_server)):
+        store = Store.at(s3_server.fresh())
+        await LargeObjects(store).put_stream(PATH, chunks(sample_bytes(1000)))
+        proxy.fail(matching("GET", PATH), Fault.status(403))
+
+        assert await read_upload(store) == sample_bytes(1000)
+
+
 async def test_other_programs_can_find_an_upload(tmp_path: Path) -> None:
     assert Store.at(str(tmp_path)).backend.url_of(PATH) == str(tmp_path / PATH)
     assert Store.at("s3://key:secret@bucket/hitl/").backend.url_of(PATH) == f"s3://bucket/hitl/{PATH}"

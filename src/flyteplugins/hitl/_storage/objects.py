@@ -190,13 +190,7 @@ class Backend:
                 await self.check_missing(path, error)
                 return None
 
-        async def read_despite_refusals() -> bytes | None:
-            for _ in range(_REFUSED_READS):
-                with contextlib.suppress(PermissionDeniedError, UnauthenticatedError):
-                    return await read()
-            return await read()
-
-        content = await self.retry(read_despite_refusals, "read", path)
+        content = await self.retry(read, "read", path)
         if self.folder is None:
             return content
         if content is None and await self.folder.is_folder(path):
@@ -307,11 +301,17 @@ class Backend:
         await check_obstore()
         last_error: Exception | None = None
 
+        async def despite_refusals() -> T:
+            for _ in range(_REFUSED_READS if verb == "read" else 0):
+                with contextlib.suppress(PermissionDeniedError, UnauthenticatedError):
+                    return await call()
+            return await call()
+
         async def tries() -> T:
             nonlocal last_error
             for pause in (*RETRY_PAUSES, None):
                 try:
-                    return await call()
+                    return await despite_refusals()
                 except ERRORS as error:
                     last_error = error
                     if pause is None or isinstance(error, _PERMANENT_ERRORS):
