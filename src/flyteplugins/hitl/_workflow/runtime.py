@@ -409,7 +409,7 @@ class ProcessRuntime(Runtime):
             once = self._endpoints[run]
         try:
             return await once.get(lambda: self._find_endpoint(run))
-        except (AppUnavailable, StoreUnavailable) as error:
+        except AppUnavailable as error:
             if not await is_answered():
                 raise
             logger.warning("This question is already answered, so the workflow continues without an app. %s", error)
