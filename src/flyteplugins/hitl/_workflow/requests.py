@@ -418,12 +418,12 @@ async def create_event(
             question = await runtime.retries.loop.run(
                 partial(_with_content, runtime.service, retry, question, items, show, table)
             )
-        fingerprint = question.fingerprint()
-        if key is None and (recipients := named_recipients(notify)):
+        fingerprint, recipients = question.fingerprint(), sorted(named_recipients(notify))
+        reuse_turn(fingerprint, "complete", *recipients)
+        if key is None and recipients:
             # Otherwise, a restart could swap identical questions, and send one person's link to another.
             recipients_id = (await retry(runtime.service.links)).recipients_id(recipients)
             fingerprint = hashlib.sha256(f"{fingerprint} {recipients_id}".encode()).hexdigest()
-        reuse_turn(fingerprint, "complete")
         occurrence = 1
         if key is None:
             occurrence = attempt.count(origin.action, question.name, fingerprint)
