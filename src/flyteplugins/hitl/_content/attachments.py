@@ -234,7 +234,7 @@ def _download(value: Any, workspace: Workspace) -> Path:
         with value.open_sync("rb") as remote, copy.open("wb") as local:
             shutil.copyfileobj(remote, local, 4 * 1024 * 1024)
     except Exception as error:  # Each storage library raises its own errors.
-        with suppress(OSError):  # Otherwise, the next call would take this part for the whole file.
+        with suppress(OSError):  # Otherwise, the next call would treat the partial file as complete.
             copy.unlink()
         if is_disk_full(error):
             raise

@@ -161,7 +161,7 @@ def _matplotlib_png(shown: Any) -> bytes:
 
     buffer, canvas = io.BytesIO(), shown.canvas
     try:
-        FigureCanvasAgg(shown)  # The canvas of a window only works in the main thread.
+        FigureCanvasAgg(shown)  # A GUI canvas only works in the main thread.
         # Leave out matplotlib's version: a retried task must produce the same file.
         shown.savefig(buffer, format="png", dpi=_DOTS_PER_INCH, bbox_inches="tight", metadata={"Software": None})
     except Exception as error:  # Drawing runs the author's code, such as formatters, and TeX.

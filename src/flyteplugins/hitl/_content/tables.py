@@ -122,7 +122,7 @@ def _write_csv(write: Callable[[BinaryIO], object], workspace: Workspace) -> Sou
         with path.open("wb") as file:
             write(file)
     except OSError:
-        with suppress(OSError):  # The part that was written would keep the disk full.
+        with suppress(OSError):  # The partial file would keep the disk full.
             (workspace.get_folder() / "table.csv").unlink()
         write(buffer := io.BytesIO())
         return Source(content=buffer.getvalue(), media_type=CSV)

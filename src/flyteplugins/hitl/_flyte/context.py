@@ -80,7 +80,7 @@ class Attempt:
         seen_calls: The IDs of its tool calls.
         uncertain_calls: The hashes of tool calls for which the next identical call may be a repeat.
         shifted_calls: The hashes of tool calls that may get the question of the next identical call.
-        declined_calls: Those of `shifted_calls` for which a person has declined a call.
+        declined_calls: The hashes in `shifted_calls` that a person has declined.
         unfinished_calls: The tool calls that a retry can take over, by enclosing block or action, and by hash.
         nonce: Identifies the records that this attempt wrote.
     """

@@ -296,7 +296,10 @@ class Backend:
         await self.retry(delete, "delete", path)
 
     async def retry(self, call: Callable[[], Awaitable[T]], verb: str, path: str) -> T:
-        """Makes a call that is safe to repeat, and repeats it for a few seconds if it fails."""
+        """Makes a call that is safe to repeat, and repeats it for a few seconds if it fails.
+
+        If `verb` is `read`, it's also repeated a few times if the store refuses it.
+        """
         _check_path(path)
         await check_obstore()
         last_error: Exception | None = None

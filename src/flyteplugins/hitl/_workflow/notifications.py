@@ -82,7 +82,7 @@ def parse_addresses(notify: object) -> list[Address]:
 
 
 def named_recipients(notify: object) -> list[str]:
-    """The recipients that `notify=` names. For a secret, that is its variable, so that its URL can be rotated."""
+    """The recipients in `notify=`. A secret is identified by its variable name, so you can rotate its URL."""
     if isinstance(notify, (list, tuple)):
         return [name for each in notify for name in named_recipients(each)]
     if isinstance(notify, flyte.Secret):

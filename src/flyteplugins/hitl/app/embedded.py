@@ -32,7 +32,7 @@ from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of
 logger = logging.getLogger("flyteplugins.hitl")
 
 _START_SECONDS = 60.0  # How long a browser has to start.
-_STOP_SECONDS = 20.0  # The app stops by itself after half of this, unless the disk hangs.
+_JOIN_SECONDS = 20.0  # Longer than the server's own limit, in case the disk hangs.
 
 
 class EmbeddedApp:
@@ -63,8 +63,8 @@ class EmbeddedApp:
             self._thread.start()
             if "matplotlib.backends._backend_tk" in sys.modules:
                 logger.warning(
-                    "pyplot is using Tk, which can crash a script that has other threads, such as those that show "
-                    'forms. Call `matplotlib.use("Agg")` before you plot.'
+                    "pyplot is using Tk, which isn't thread-safe and can crash this script. "
+                    'Call `matplotlib.use("Agg")` before you plot.'
                 )
 
     def open_browser(self, inbox_key: str) -> None:
@@ -76,7 +76,7 @@ class EmbeddedApp:
         """Stops the app, after everyone whose answer was accepted has seen the page that says so."""
         self._is_stopped.set()
         if self._thread.ident is not None:
-            self._thread.join(_STOP_SECONDS)
+            self._thread.join(_JOIN_SECONDS)
         self._reserved.close()
 
     def _close_sockets(self) -> None:

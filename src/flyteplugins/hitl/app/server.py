@@ -45,7 +45,7 @@ from .state import Proofs, max_connections, running_servers
 logger = logging.getLogger("flyteplugins.hitl.app")
 
 _CONFIRMATION_SECONDS = 3.0  # How long a finished script waits for browsers to load the confirmation.
-_STOP_SECONDS = 10.0  # How long requests may delay the end of a script.
+_ABORT_SECONDS = 10.0  # How long requests may delay the end of a script.
 _SHUTDOWN_SECONDS = 8  # For open requests. Kubernetes and Docker kill a process after 10 seconds or more.
 
 SILENT_SECONDS = 15.0
@@ -351,7 +351,7 @@ class EmbeddedServer(_Server):
         if self._is_stopped.is_set():
             if self._proofs_end_at == math.inf:  # Anyone can keep a request running until the app aborts it.
                 self._proofs_end_at = time.monotonic() + 2 * _CONFIRMATION_SECONDS
-                asyncio.get_running_loop().call_later(_STOP_SECONDS, self._abort)
+                asyncio.get_running_loop().call_later(_ABORT_SECONDS, self._abort)
             self._proofs.have_ended |= time.monotonic() >= self._proofs_end_at
             # A request that is still running may be the answer that ended the script.
             if self.server_state.tasks:
