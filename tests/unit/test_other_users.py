@@ -153,6 +153,26 @@ def test_a_script_avoids_a_port_with_a_half_open_connection(monkeypatch: pytest.
             assert listener.getsockname()[1] != port
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has half-open connections to check for.")
+def test_a_port_is_reserved_before_it_is_checked(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise, another user could start a half-open connection right after the check."""
+    is_reserved: list[bool] = []
+
+    def check(port: int) -> bool:
+        try:
+            socket.create_server(("::1", port), family=socket.AF_INET6).close()
+        except OSError:
+            is_reserved.append(True)
+        else:
+            is_reserved.append(False)
+        return False
+
+    monkeypatch.setattr(ports, "_has_half_open_connection", check)
+    listener, reserved = ports.take_port(None)
+    with listener, reserved:
+        assert set(is_reserved) == {True}
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows the queues of connections.")
 def test_a_script_avoids_a_port_with_a_reply_that_was_sent_at_the_last_moment(monkeypatch: pytest.MonkeyPatch) -> None:
     port = free_port()

@@ -46,15 +46,11 @@ def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
         with ExitStack() as unsafe:
             try:
                 listener, reserved = unsafe.enter_context(bind(LOOPBACK, port)), unsafe.enter_context(ExitStack())
-                # Check before and after reserving. If a connection completes before this check, the reservation fails.
-                if _has_half_open_connection(port):
-                    continue
-                is_reserved = _reserve_ipv4(listener, reserved) and _reserve_ipv6(port, reserved)
+                is_clean = _reserve(listener, reserved)
             except OSError as error:
                 if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
                     raise
                 continue
-            is_clean = is_reserved and not _has_half_open_connection(port)
             if is_clean and not _has_suspect_clients(port, is_listening=True):
                 unsafe.pop_all()
                 return listener, reserved
@@ -73,6 +69,20 @@ def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
         return listener, reserved
 
 
+def _reserve(listener: socket.socket, reserved: ExitStack) -> bool:
+    """Keeps others off a listener's port. `False` if someone has a socket or a half-open connection on it."""
+    port = listener.getsockname()[1]
+    if sys.platform == "linux":  # Right away, because a client that connects before this makes the reservation fail.
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+
+    def bind_all() -> bool:
+        # IPv6 first. On many kernels, a socket on IPv6 lets its owner bypass the reservation for IPv4.
+        return _reserve_ipv6(port, reserved) and _reserve_ipv4(listener, reserved)
+
+    # No connection to another listener can start after the first round. One that completes makes the second one fail.
+    return bind_all() and (sys.platform != "linux" or (not _has_half_open_connection(port) and bind_all()))
+
+
 def _reserve_ipv4(listener: socket.socket, reserved: ExitStack) -> bool:
     """Keeps others from binding a listener's port on any address. `False` if someone already has.
 
@@ -86,7 +96,10 @@ def _reserve_ipv4(listener: socket.socket, reserved: ExitStack) -> bool:
 
 def _can_reserve_a_new_port() -> bool:
     with socket.socket() as unshared, ExitStack() as trial:
-        unshared.bind(("", 0))  # On all addresses and without listening, so that nobody can bind it or connect.
+        port = secrets.choice(_RANDOM_PORTS)
+        if not _reserve_ipv6(port, trial):
+            raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
+        unshared.bind(("", port))  # On all addresses and without listening, so that nobody can bind it or connect.
         return _bind_next_to(unshared, trial, LOOPBACK)
 
 
@@ -108,6 +121,8 @@ def _reserve_ipv6(port: int, reserved: ExitStack) -> bool:
     try:
         holder = reserved.enter_context(socket.socket(socket.AF_INET6))
         holder.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        if sys.platform == "linux":
+            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         holder.bind((_IPV6_HOST, port))
     except OSError as error:
         return error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
