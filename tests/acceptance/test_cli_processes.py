@@ -124,6 +124,7 @@ def test_open_starts_the_browser_or_prints_the_link(
         opened.append(httpx.get(url, timeout=20).headers["location"])
         return has_browser
 
+    monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", open_browser)
 
     command = ["open", request.request_id] if page == "form" else ["inbox", "--open"]

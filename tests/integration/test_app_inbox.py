@@ -217,6 +217,7 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
         addresses.put(address)
         return True
 
+    monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", open_browser)
     for name, value in {
         "FLYTE_HITL_STORE": str(tmp_path),

@@ -41,6 +41,22 @@ def test_only_the_start_of_an_endless_reply_is_read() -> None:
         assert asyncio.run(probe(address)).kind is ServerKind.OTHER
 
 
+def test_a_launcher_that_finishes_quickly_does_not_cause_a_second_tab(monkeypatch: pytest.MonkeyPatch) -> None:
+    opened: list[str] = []
+
+    class Launcher(webbrowser.BackgroundBrowser):
+        def open(self, url: str, new: int = 0, autoraise: bool = True) -> bool:
+            opened.append(url)
+            httpx.get(url)
+            return False  # What Python returns if the program has already exited.
+
+    monkeypatch.setattr(webbrowser, "_tryorder", ["xdg-open", "gio"])
+    monkeypatch.setattr(webbrowser, "get", lambda *_: Launcher("xdg-open"))
+
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
+    assert len(opened) == 1
+
+
 def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_sockets(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -57,6 +73,7 @@ def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_soc
         return httpx.get(address).is_redirect
 
     searches: list[object] = []
+    monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", connect)
     monkeypatch.setattr(embedded, "is_own_connection", lambda *ends: searches.append(ends))
     assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
@@ -236,6 +253,7 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
                 stranger.bind(("127.255.255.255", urlsplit(address).port))
         return httpx.get(address).is_redirect
 
+    monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", open_browser)
     assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
 

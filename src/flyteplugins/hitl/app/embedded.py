@@ -133,11 +133,21 @@ async def open_link(url: str) -> bool:
         tasks = [asyncio.create_task(accept())]
         try:
             address = f"http://{LOOPBACK}:{listener.getsockname()[1]}{path}"
-            return await in_daemon_thread(webbrowser.open, address) and await wait_for_event(is_open, _START_SECONDS)
+            return await in_daemon_thread(_start_browser, address) and await wait_for_event(is_open, _START_SECONDS)
         finally:
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
+
+
+def _start_browser(address: str) -> bool:
+    """Opens an address only once. A second tab could load it after another user has taken the port."""
+    with suppress(webbrowser.Error):
+        if isinstance(browser := webbrowser.get(), webbrowser.BackgroundBrowser):
+            # If `xdg-open` finishes quickly, this returns `False`, and `webbrowser.open` would try the next browser.
+            browser.open(address)
+            return True
+    return webbrowser.open(address)
 
 
 def _has_screen() -> bool:
