@@ -388,12 +388,12 @@ async def test_a_tool_does_not_run_again_if_recording_its_result_was_interrupted
     assert paid == [5]
 
 
-async def cancel_after_result_is_stored(call: Awaitable[object], proxy: FaultProxy) -> None:
-    """Cancels a tool call whose result is stored, before the store has confirmed that."""
-    proxy.fail(matching("PUT", "/result"), Fault.drop_reply())
-    proxy.fail(matching("PUT", "/result"), Fault.hang(60))
+async def cancel_once_stored(record: str, call: Awaitable[object], proxy: FaultProxy) -> None:
+    """Cancels a tool call after its `start` or `result` record is stored, but before it learns that."""
+    proxy.fail(matching("PUT", f"/{record}"), Fault.drop_reply())
+    proxy.fail(matching("PUT", f"/{record}"), Fault.hang(60))
     calling = asyncio.ensure_future(call)
-    await until_stored("calls", b"finished_at")
+    await until_stored("calls", b"started_at" if record == "start" else b"finished_at")
     calling.cancel()
     await asyncio.wait([calling])
     proxy.clear()
@@ -410,7 +410,7 @@ async def test_a_repeat_still_needs_a_person_if_the_first_result_was_recorded_af
         return "paid"
 
     with entered(task_context(tmp_path)):
-        await cancel_after_result_is_stored(pay(5), proxy)
+        await cancel_once_stored("result", pay(5), proxy)
         declined = await pay(5)
     with entered(task_context(tmp_path)):
         assert [await pay(5), await pay(5)] == ["paid", declined]
@@ -429,21 +429,10 @@ async def test_a_restart_returns_the_result_of_the_repeat_if_both_tries_were_rec
         return f"Payment {len(paid)}"
 
     with entered(task_context(tmp_path)):
-        await cancel_after_result_is_stored(pay(5), proxy)
+        await cancel_once_stored("result", pay(5), proxy)
         assert await pay(5) == "Payment 2"
     with entered(task_context(tmp_path)):
         assert await pay(5) == "Payment 2"
-
-
-async def interrupt_start(call: Awaitable[object], proxy: FaultProxy) -> None:
-    """Cancels a tool call after its start record is stored, but before it learns that."""
-    proxy.fail(matching("PUT", "/start"), Fault.drop_reply())
-    proxy.fail(matching("PUT", "/start"), Fault.hang(60))
-    calling = asyncio.ensure_future(call)
-    await until_stored("calls", b"started_at")
-    calling.cancel()
-    await asyncio.wait([calling])
-    proxy.clear()
 
 
 async def test_a_retry_runs_a_tool_whose_start_was_interrupted(proxy: FaultProxy) -> None:
@@ -454,7 +443,7 @@ async def test_a_retry_runs_a_tool_whose_start_was_interrupted(proxy: FaultProxy
         paid.append(amount)
         return "paid"
 
-    await interrupt_start(pay(5), proxy)
+    await cancel_once_stored("start", pay(5), proxy)
 
     assert (await pay(5), paid) == ("paid", [5])
 
@@ -471,7 +460,7 @@ async def test_an_interrupted_start_does_not_hide_a_later_run_with_the_same_key(
         paid.append(amount)
         raise ConnectionError
 
-    await interrupt_start(pay(5), proxy)
+    await cancel_once_stored("start", pay(5), proxy)
     with pytest.raises(ConnectionError):
         await pay(6)
 

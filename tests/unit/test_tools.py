@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import pkgutil
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sized
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -320,6 +320,14 @@ def test_a_restart_keeps_the_answer_to_the_retry_of_a_failed_call(attempt: Attem
             assert "It's down." in bank.refund("A", 900)
 
 
+async def interrupt_once_asked(call: Awaitable[object], asked: Sized) -> None:
+    count, running = len(asked), asyncio.ensure_future(call)
+    while len(asked) == count:  # noqa: ASYNC110
+        await asyncio.sleep(0.01)
+    running.cancel()
+    await asyncio.wait([running])
+
+
 @pytest.mark.anyio
 async def test_a_declined_call_does_not_take_the_question_of_a_later_one(attempt: Attempt) -> None:
     @hitl.requires_approval
@@ -331,11 +339,7 @@ async def test_a_declined_call_does_not_take_the_question_of_a_later_one(attempt
             with pytest.raises(ConnectionError):
                 await deploy()
             assert "declined" in await deploy()  # A new call, although it looks like a retry.
-            third = asyncio.create_task(deploy())
-            while len(asked) < 3:  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
-            third.cancel()
-            await asyncio.wait([third])
+            await interrupt_once_asked(deploy(), asked)
         with attempt():
             assert "declined" in await deploy()
             assert "may have run already" in await asyncio.wait_for(deploy(), 10)
@@ -351,11 +355,7 @@ async def test_declining_to_repeat_a_call_keeps_the_question_of_the_next_one(att
     with answers({"deploy": in_turn(True, left_open(), False)}) as asked:
         with attempt():
             await deploy()
-            second = asyncio.create_task(deploy())
-            while len(asked) < 2:  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
-            second.cancel()
-            await asyncio.wait([second])
+            await interrupt_once_asked(deploy(), asked)
         with attempt():
             with pytest.raises(hitl.Declined, match="may have run already"):
                 await deploy()
