@@ -15,7 +15,7 @@ import pytest
 from flyte.io import File
 from pydantic import BaseModel, SecretStr
 
-from flyteplugins.hitl import Channel, Event, Upload, requires_approval
+from flyteplugins.hitl import Channel, Event, Upload, approve, requires_approval
 from tests.support.cli import COMMAND, cli_environment, hitl, terminal_command
 from tests.support.pages import Page
 from tests.support.proxies import fault_proxy
@@ -178,6 +178,25 @@ def test_an_idempotency_key_needs_an_id_because_a_name_may_mean_the_next_questio
 
     assert request.request_id in done.errors
     assert asker.outcome(request) is None
+
+
+def test_a_name_does_not_answer_the_question_after_one_that_someone_else_answered(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
+    errors: list[str] = []
+
+    def answer_with_link(event: Event[Any]) -> None:
+        body = {"request_id": event.request_id, "response_path": event.response_path, "value": True}
+        httpx.post(event.api_url, json=body, timeout=60)
+
+    def answer_by_name(event: Event[Any]) -> None:
+        errors.append(hitl("answer", "approval", "yes", store=local_store).errors)
+        hitl("answer", event.request_id, "no", store=local_store)
+
+    assert approve("Deploy to staging?", on_asked=answer_with_link)
+    assert not approve("Deploy to production?", on_asked=answer_by_name)
+    assert "may be new to you" in errors[0]
 
 
 @pytest.mark.parametrize("is_nested", [False, True])

@@ -122,7 +122,7 @@ def _may_have_arrived(request: Request, error: StoreUnavailable) -> StoreUnavail
 
 
 _CLOSED_TO_CHECK = 20
-"""How many of a run's latest outcomes to search for a call from another origin. Each takes two reads."""
+"""How many of a run's latest outcomes to search for a question from another origin. Each takes two reads."""
 
 
 async def _check_name(session: Session, request: Request, idempotency_key: str | None) -> None:
@@ -132,18 +132,16 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
             f"With --idempotency-key, use the ID {request.request_id}. A name may mean the next question when you send "
             "the answer again."
         )
-    if Form(request.question.answer_schema).kind != "tool_call":
-        return
     asked, name = await session.service.requests_of(request.origin), request.question.name
-    calls = [each for each in asked if each.question.name == name and each.request_id != request.request_id]
-    outcomes = [await session.service.response(each) for each in calls[-1:]]
-    # Calls inside traces, other tools and tasks have other origins.
+    others = [each for each in asked if each.question.name == name and each.request_id != request.request_id]
+    outcomes = [await session.service.response(each) for each in others[-1:]]
+    # Questions inside traces, other tools and tasks have other origins.
     closed = closed_requests(session.service, _CLOSED_TO_CHECK, InboxFilter(scope=request.origin.run_id()))
     outcomes += [outcome async for each, outcome in closed if each.question.name == name][:1]
-    # A call without an outcome timed out while no task was waiting.
+    # A question without an outcome timed out while no task was waiting.
     if any(each is None or each.channel not in (Channel.CLI, Channel.TERMINAL) for each in outcomes):
         raise InvalidParameter(
-            "An earlier call of this tool was closed elsewhere, so this one may be new to you. Check it with "
+            "An earlier question with this name was closed elsewhere, so this one may be new to you. Check it with "
             f"`flyte hitl show {request.request_id}`, and answer with that full ID."
         )
 
