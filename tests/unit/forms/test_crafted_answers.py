@@ -486,6 +486,7 @@ def test_the_type_of_a_value_is_not_guessed_if_the_budget_is_used_up() -> None:
     "data_type",
     [
         list[str] | list[SecretStr],
+        JsonValue | SecretStr,
         Annotated[Annotated[Letter, Tag("text")] | Annotated[Login, Tag("kind")], Discriminator(min)],
     ],
 )

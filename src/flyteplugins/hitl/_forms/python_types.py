@@ -299,7 +299,7 @@ class AnswerSchema(GenerateJsonSchema):
                     "optional field for each."
                 )
             has_secret = any(part.get("format") == SECRET_FORMAT for part in self._parts(one, set()))
-            if is_alike and has_secret and one.get("type") != "string":
+            if has_secret and (_is_any_json(other) if one.get("type") == "string" else is_alike):
                 raise UnsupportedType(
                     "Secrets can't be told apart from the other types in this union. Use models with a field such as "
                     '`kind: Literal["..."]`, and write `Annotated[A | B, Field(discriminator="kind")]`.'
