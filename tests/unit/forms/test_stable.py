@@ -74,3 +74,5 @@ def test_a_multi_index_can_have_one_level() -> None:
 def test_texts_that_differ_only_by_an_address_are_sorted() -> None:
     texts = [f"a at 0x{number}>" for number in range(10)]
     assert list(with_sorted_sets(set(texts))) == texts
+    pairs = [(text, 1) for text in texts]
+    assert list(with_sorted_sets(set(pairs))) == pairs

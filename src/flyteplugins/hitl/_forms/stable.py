@@ -35,11 +35,12 @@ def in_order(values: Iterable[Any]) -> Iterable[Any]:
     return sorted(values, key=_sort_key) if isinstance(values, (set, frozenset)) else values
 
 
-def _sort_key(value: object) -> tuple[bool, Any]:
-    if type(value) is str:  # What looks like an address is part of the text.
-        return True, repr(value)
-    is_number = isinstance(value, (int, float)) and value == value  # NaN can't be sorted.
-    return not is_number, value if is_number else _ADDRESS.sub("", repr(_sort_sets(value, {}, as_text=True)))
+def _sort_key(value: object) -> tuple[bool, Any, str]:
+    if isinstance(value, (int, float)) and value == value:  # NaN can't be sorted.
+        return False, value, ""
+    text = repr(_sort_sets(value, {}, as_text=True))
+    # What looks like an address may be part of a string, so it breaks ties.
+    return True, _ADDRESS.sub("", text), text
 
 
 class _Sorted:
