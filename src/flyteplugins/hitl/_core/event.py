@@ -108,7 +108,8 @@ class Event(Generic[T]):
     async def status(self) -> Status:
         """Returns the current status without waiting for an answer.
 
-        After the deadline, it saves the timeout. Until that works, the status stays `pending`.
+        After the deadline, it saves the timeout. Until that works, the status stays `pending`. If the store or its
+        clock can't be read for several minutes, it raises `StoreUnavailable`.
         """
         return await self._request.status()
 
