@@ -91,6 +91,17 @@ def header(page: Page, name: str) -> Locator:
     return page.get_by_role("columnheader", name=name)
 
 
+def test_the_page_says_when_a_part_is_out_of_view(app: LocalApp, page: Page) -> None:
+    padded = pd.DataFrame([[f"Ada{' ' * 400}"] * 3 + ["Mallory"]])
+    forged = {"purpose": "Train\namount: 12" + "\n" * 40, "amount": 99_000}
+    app.open(page, ask(app, SALES, padded, forged, {"a": {"b": list(range(50))}}))
+    hints = page.get_by_text("to see the rest").filter(visible=True)
+
+    expect(hints).to_have_text(["Scroll right to see the rest.", "Scroll down to see the rest."])
+    page.get_by_text("50 items").click()
+    expect(hints).to_have_count(3)
+
+
 def test_a_click_on_a_heading_sorts_the_table(app: LocalApp, page: Page) -> None:
     app.open(page, ask(app, SALES))
     assert cells(page, 1) == ["Ada", "grace", "Émile", "–", "Bob 10", "Bob 9"]

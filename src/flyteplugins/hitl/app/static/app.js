@@ -445,7 +445,24 @@ function forgetDrafts(question) {
   }
 }
 
+// Some systems hide scroll bars, and someone may have padded a text to push the rest out of view.
+function addScrollHints() {
+  for (const frame of document.querySelectorAll(".shown-scroll, .shown-frame, .shown-text")) {
+    const hint = Object.assign(document.createElement("p"), { className: "shown-note shown-hint", hidden: true });
+    frame.after(hint);
+    const observer = new ResizeObserver(() => {
+      const directions = [];
+      if (frame.scrollHeight > frame.clientHeight + 1) directions.push("down");
+      if (frame.scrollWidth > frame.clientWidth + 1) directions.push("right");
+      hint.hidden = directions.length === 0;
+      hint.textContent = `Scroll ${directions.join(" and ")} to see the rest.`;
+    });
+    for (const each of [frame, ...frame.children]) observer.observe(each);
+  }
+}
+
 showTimesInTheReadersZone();
+addScrollHints();
 const live = document.getElementById("live");
 const clockDifference = live ? Date.parse(live.dataset.now) - Date.now() : 0;
 countDown();
