@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 import re
 import socket
@@ -20,8 +21,11 @@ import httpx
 import pytest
 
 from flyteplugins.hitl import show
+from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.links import Links
+from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._flyte.endpoint import ServerKind, is_script_app, probe
+from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.app import embedded, ports
 from tests.support.cli import hitl
 from tests.support.processes import free_port
@@ -256,6 +260,31 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
     monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", open_browser)
     assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
+
+
+def test_a_script_keeps_the_port_that_opened_the_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    opened: futures.Future[str] = futures.Future()
+
+    def open_browser(address: str) -> bool:
+        opened.set_result(address)
+        return True
+
+    monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
+    monkeypatch.setattr(webbrowser, "open", open_browser)
+    monkeypatch.setattr(embedded, "_has_screen", lambda: True)
+    app = embedded.EmbeddedApp(Service(Store.at(str(tmp_path))), Settings())
+
+    app.open_browser("key")
+    address = opened.result(30)
+    assert httpx.get(address).is_redirect
+    time.sleep(0.5)
+    gc.collect()  # asyncio only holds weak references to tasks.
+
+    with socket.socket() as stranger:
+        stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        with pytest.raises(OSError, match="in use"):
+            stranger.bind((ports.LOOPBACK, urlsplit(address).port))
+    app.stop()
 
 
 def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:

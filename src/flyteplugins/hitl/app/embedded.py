@@ -70,7 +70,8 @@ class EmbeddedApp:
     def open_browser(self, inbox_key: str) -> None:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
         if _has_screen():
-            background.submit(partial(open_link, f"{self.endpoint}/next?{urlencode({'inbox': inbox_key})}"))
+            url = f"{self.endpoint}/next?{urlencode({'inbox': inbox_key})}"
+            background.submit(partial(open_link, url, keep_port=True))
 
     def stop(self) -> None:
         """Stops the app, after everyone whose answer was accepted has seen the page that says so."""
@@ -99,25 +100,33 @@ class EmbeddedApp:
         server.run([self._listener])
 
 
-async def open_link(url: str) -> bool:
+async def open_link(url: str, *, keep_port: bool = False) -> bool:
     """Opens a link in the browser, and returns whether that worked.
 
-    Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
+    Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user. If
+    the system can't tell who connects, the address only works once.
+
+    Args:
+        keep_port: Keeps the address's port until the call is canceled. The tab has that address until the app replies,
+            so a reload could otherwise reach another user's program.
     """
     path, is_open, loop = f"/{secrets.token_urlsafe(16)}", asyncio.Event(), asyncio.get_running_loop()
 
     async def redirect(client: socket.socket) -> None:
         with client, suppress(OSError):
-            if (await loop.sock_recv(client, 65536)).startswith(f"GET {path} ".encode()) and not is_open.is_set():
+            request = await loop.sock_recv(client, 65536)
+            if request.startswith(f"GET {path} ".encode()) and (knows_owners or not is_open.is_set()):
                 client.send(f"HTTP/1.1 303 See Other\r\nLocation: {url}\r\nContent-Length: 0\r\n\r\n".encode())
                 is_open.set()
 
     async def accept() -> None:
-        server = listener.getsockname()
-        knows_owners = owner_of(server, (LOOPBACK, 0), LISTENING) is not None
         # One at a time, so that other users can't use up the files of this process.
         while True:
-            client, address = await loop.sock_accept(listener)
+            try:
+                client, address = await loop.sock_accept(listener)
+            except OSError:  # Such as too many open files. Giving up would free the port.
+                await asyncio.sleep(0.1)
+                continue
             with client:
                 if knows_owners:  # The browser may be behind thousands of connections from other users.
                     is_own = owner_of(address, server, ESTABLISHED) == os.getuid()
@@ -130,10 +139,14 @@ async def open_link(url: str) -> bool:
     listener, reserved = await in_thread(take_port, None)
     with listener, reserved:
         listener.setblocking(False)
+        server = listener.getsockname()
+        knows_owners = owner_of(server, (LOOPBACK, 0), LISTENING) is not None
         tasks = [asyncio.create_task(accept())]
         try:
-            address = f"http://{LOOPBACK}:{listener.getsockname()[1]}{path}"
-            return await in_daemon_thread(_start_browser, address) and await wait_for_event(is_open, _START_SECONDS)
+            has_started = await in_daemon_thread(_start_browser, f"http://{LOOPBACK}:{server[1]}{path}")
+            if keep_port:
+                await tasks[0]
+            return has_started and await wait_for_event(is_open, _START_SECONDS)
         finally:
             for task in tasks:
                 task.cancel()
