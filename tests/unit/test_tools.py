@@ -329,10 +329,13 @@ async def interrupt_once_asked(call: Awaitable[object], asked: Sized) -> None:
 
 
 @pytest.mark.anyio
-async def test_a_declined_call_does_not_take_the_question_of_a_later_one(attempt: Attempt) -> None:
+@pytest.mark.parametrize("may_have_worked", [False, True])
+async def test_a_declined_call_does_not_take_the_question_of_a_later_one(
+    attempt: Attempt, may_have_worked: bool
+) -> None:
     @hitl.requires_approval
     async def deploy() -> str:
-        raise ConnectionError
+        raise ConnectionError from (asyncio.CancelledError() if may_have_worked else None)
 
     with answers({"deploy": in_turn(True, False, left_open(), False)}) as asked:
         with attempt():
@@ -343,7 +346,7 @@ async def test_a_declined_call_does_not_take_the_question_of_a_later_one(attempt
         with attempt():
             assert "declined" in await deploy()
             assert "may have run already" in await asyncio.wait_for(deploy(), 10)
-    assert [AGAIN in each.prompt for each in asked] == [False, False, False, True]
+    assert [AGAIN in each.prompt for each in asked] == [False, may_have_worked, may_have_worked, True]
 
 
 @pytest.mark.anyio
