@@ -274,12 +274,13 @@ def test_the_order_of_a_dict_does_not_make_a_new_question(attempt: Attempt, opti
     assert request_id(recall=0.7, f1=0.8) == request_id(f1=0.8, recall=0.7) != request_id(f2=0.8, recall=0.7)
 
 
-def test_a_restart_does_not_swap_identical_questions_for_different_people(attempt: Attempt) -> None:
-    def ask_each(*people: str) -> dict[str, hitl.Event[Any]]:
+@pytest.mark.parametrize("people", [("json://127.0.0.1:1/ana", "json://127.0.0.1:1/bob"), (None, ())])
+def test_a_restart_does_not_swap_identical_questions_for_different_people(attempt: Attempt, people: Any) -> None:
+    def ask_each(*addresses: Any) -> dict[Any, hitl.Event[Any]]:
         with attempt():
-            return {each: ask("Pay?", notify=f"json://127.0.0.1:1/{each}") for each in people}
+            return {each: ask("Pay?", notify=each) for each in addresses}
 
-    before, after = ask_each("ana", "bob"), ask_each("bob", "ana")
+    before, after = ask_each(*people), ask_each(*reversed(people))
 
     for person, event in after.items():
         assert (event.request_id, event.status()) == (before[person].request_id, "pending")

@@ -227,16 +227,17 @@ async def test_a_question_that_was_skipped_does_not_replace_the_next_one(proxy: 
     assert await other.status.aio() == "pending"
 
 
-async def test_a_skipped_question_does_not_replace_one_with_another_attachment(
-    proxy: FaultProxy, tmp_path: Path
+@pytest.mark.parametrize("difference", [{"show": "The second."}, {"notify": "json://127.0.0.1:1/bob"}])
+async def test_a_skipped_question_does_not_replace_one_with_another_attachment_or_recipient(
+    difference: dict[str, Any], proxy: FaultProxy, tmp_path: Path
 ) -> None:
-    ask = partial(hitl.new_event.aio, "scan", bool)
+    ask = partial(hitl.new_event.aio, "scan", bool, show="The first.")
     with entered(task_context(tmp_path)):
-        await interrupt_upload(ask(show="The first."), proxy)
-        other = await ask(show="The second.")
+        await interrupt_upload(ask(), proxy)
+        other = await ask(**difference)
 
     with entered(task_context(tmp_path)):
-        await ask(show="The first.")
+        await ask()
 
     assert await other.status.aio() == "pending"
 

@@ -82,12 +82,19 @@ def parse_addresses(notify: object) -> list[Address]:
 
 
 def named_recipients(notify: object) -> list[str]:
-    """The recipients in `notify=`. A secret is identified by its variable name, so you can rotate its URL."""
-    if isinstance(notify, (list, tuple)):
-        return [name for each in notify for name in named_recipients(each)]
-    if isinstance(notify, flyte.Secret):
-        return [str(notify.as_env_var)]
-    return [] if notify is None else [each.url for each in parse_addresses(notify)]
+    """The recipients in `notify=`, sorted. Only the default is an empty list.
+
+    A secret is identified by its variable name, so you can rotate its URL.
+    """
+
+    def names(value: object) -> list[str]:
+        if isinstance(value, (list, tuple)):
+            return [name for each in value for name in names(each)]
+        if isinstance(value, flyte.Secret):
+            return [str(value.as_env_var)]
+        return [each.url for each in parse_addresses(value)]
+
+    return [] if notify is None else sorted(names(notify)) or ["nobody"]
 
 
 class Notifier:

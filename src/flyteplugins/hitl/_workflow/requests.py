@@ -369,7 +369,7 @@ async def create_event(
 ) -> Event[Any]:
     """Creates a request, or finds it if it was created before. Retries during outages."""
     check, key = validate_callback("validate", validate, "the answer"), validate_key(idempotency_key)
-    addresses = parse_addresses(notify)
+    addresses, recipients = parse_addresses(notify), named_recipients(notify)
     callback = validate_callback("on_asked", on_asked, "the event")
     interval = _validate_seconds("poll_interval_seconds", poll_interval_seconds)
     reminder = None if remind_after is None else _validate_seconds("remind_after", remind_after)
@@ -399,7 +399,7 @@ async def create_event(
     def reuse_turn(*identity: str) -> None:
         """Takes over the turn of a failed question with this identity. The caller may have skipped other ones."""
         nonlocal turn, known_as
-        known_as = origin.action, question.name, *identity
+        known_as = origin.action, question.name, *identity, *recipients
         if key is None and (earlier_turn := attempt.reuse_count(*known_as)):
             attempt.undo_count(turn, origin.action, question.name)
             turn = earlier_turn
@@ -418,8 +418,8 @@ async def create_event(
             question = await runtime.retries.loop.run(
                 partial(_with_content, runtime.service, retry, question, items, show, table)
             )
-        fingerprint, recipients = question.fingerprint(), sorted(named_recipients(notify))
-        reuse_turn(fingerprint, "complete", *recipients)
+        fingerprint = question.fingerprint()
+        reuse_turn(fingerprint, "complete")
         if key is None and recipients:
             # Otherwise, a restart could swap identical questions, and send one person's link to another.
             recipients_id = (await retry(runtime.service.links)).recipients_id(recipients)
