@@ -38,6 +38,7 @@ from flyteplugins.hitl._core.concurrency import in_thread
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.blobs import Blobs
 from flyteplugins.hitl._storage.records import Attachment
+from flyteplugins.hitl.app.rendering import rounded
 from flyteplugins.hitl.errors import InvalidParameter
 from tests.support.browser import browser_path
 from tests.support.files import GIF, HTML, MP4, PDF, SVG, png, wav
@@ -803,3 +804,8 @@ class TestWhatPeopleSend:
 
     def test_empty_text(self) -> None:
         assert draft("").preview == b"(empty)"
+
+
+def test_the_app_shows_a_digit_that_only_a_newer_python_can_read() -> None:
+    number = "\U00010d40.1234567"  # From Unicode 16.
+    assert rounded(number) == number

@@ -113,7 +113,8 @@ def _field_warning(field: FormField) -> Markup:
 
 def rounded(text: str) -> str:
     """Rounds long numbers in tables: to six decimal places, or to six significant digits below one."""
-    if not re.search(r"\.[0-9]{7}", text) or text.endswith("…"):
+    # Other text is cut off, or has digits that only the workflow's newer Python knows.
+    if not (text.isascii() and re.search(r"\.[0-9]{7}", text)):
         return text
     number = float(text)
     return f"{number:.6g}" if "e" in text or abs(number) < 1 else f"{number:.6f}".rstrip("0").rstrip(".")
