@@ -95,9 +95,9 @@ def test_the_page_says_when_a_part_is_out_of_view(app: LocalApp, page: Page) -> 
     padded = pd.DataFrame([[f"Ada{' ' * 400}"] * 3 + ["Mallory"]])
     forged = {"purpose": "Train\namount: 12" + "\n" * 40, "amount": 99_000}
     app.open(page, ask(app, SALES, padded, forged, {"a": {"b": list(range(50))}}))
-    hints = page.get_by_text("to see the rest").filter(visible=True)
+    hints = page.get_by_text("to see everything").filter(visible=True)
 
-    expect(hints).to_have_text(["Scroll right to see the rest.", "Scroll down to see the rest."])
+    expect(hints).to_have_text(["Scroll right to see everything.", "Scroll down to see everything."])
     page.get_by_text("50 items").click()
     expect(hints).to_have_count(3)
 

@@ -198,6 +198,9 @@ def test_a_name_does_not_answer_the_question_after_one_that_someone_else_answere
     assert not approve("Deploy to production?", on_asked=answer_by_name)
     assert "may be new to you" in errors[0]
 
+    assert approve("Deploy?", idempotency_key="monday", on_asked=answer_with_link)
+    assert approve("Deploy?", idempotency_key="tuesday", on_asked=answer_by_name)  # An unrelated job.
+
 
 @pytest.mark.parametrize("is_nested", [False, True])
 def test_a_name_does_not_approve_the_call_after_one_that_timed_out(

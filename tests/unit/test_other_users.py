@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import queue
 import re
 import socket
 import subprocess
@@ -262,28 +263,31 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
     assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
 
 
-def test_a_script_keeps_the_port_that_opened_the_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    opened: futures.Future[str] = futures.Future()
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can tell who connects.")
+def test_a_script_keeps_the_last_ports_that_opened_the_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    opened: queue.Queue[str] = queue.Queue()
 
     def open_browser(address: str) -> bool:
-        opened.set_result(address)
+        opened.put(address)
         return True
+
+    def open_tab() -> str:
+        app.open_browser("key")
+        address = opened.get(timeout=30)
+        assert httpx.get(address).is_redirect
+        return address
 
     monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", open_browser)
     monkeypatch.setattr(embedded, "_has_screen", lambda: True)
     app = embedded.EmbeddedApp(Service(Store.at(str(tmp_path))), Settings())
 
-    app.open_browser("key")
-    address = opened.result(30)
-    assert httpx.get(address).is_redirect
-    time.sleep(0.5)
+    tabs = [open_tab() for _ in range(10)]
     gc.collect()  # asyncio only holds weak references to tasks.
 
-    with socket.socket() as stranger:
-        stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        with pytest.raises(OSError, match="in use"):
-            stranger.bind((ports.LOOPBACK, urlsplit(address).port))
+    assert httpx.get(tabs[2]).is_redirect
+    with pytest.raises(httpx.TransportError):
+        httpx.get(tabs[0])
     app.stop()
 
 

@@ -82,7 +82,7 @@ def parse_addresses(notify: object) -> list[Address]:
 
 
 def named_recipients(notify: object) -> list[str]:
-    """The recipients in `notify=`, sorted. Only the default is an empty list.
+    """The recipients in `notify=`, sorted: `[]` for `None`, and `["nobody"]` for an empty list, so that they differ.
 
     A secret is identified by its variable name, so you can rotate its URL.
     """

@@ -358,7 +358,7 @@ class ToolCall:
         options = dict(tool.event_options)
         shown, prompt = options["show"], _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt
         if self._follows_decline:  # Changes the question even if it already had the warning.
-            prompt += "\n\n**An identical call was declined.**"
+            prompt += "\n\n**Another identical call was declined.**"
         if callable(shown) and earlier is not None and earlier.edits:
             # The edit that made the tool fail could make this function fail, too. Then nobody could correct it.
             shown, prompt = None, f"{prompt}\n\nThere's no preview, because someone has already edited this call."

@@ -15,6 +15,7 @@ import socket
 import sys
 import threading
 import webbrowser
+from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -32,6 +33,7 @@ from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of
 logger = logging.getLogger("flyteplugins.hitl")
 
 _START_SECONDS = 60.0  # How long a browser has to start.
+_KEPT_PORTS = 8  # Each run opens a tab, and each tab's port takes five file descriptors.
 _JOIN_SECONDS = 20.0  # Longer than the server's own limit, in case the disk hangs.
 
 
@@ -47,6 +49,7 @@ class EmbeddedApp:
         self._listener, self._reserved = take_port(preferred_port)
         self.port: int = self._listener.getsockname()[1]
         self._connections: set[Any] = set()
+        self._opened: list[Future[bool]] = []
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
             os.register_at_fork(after_in_child=self._close_sockets)
@@ -71,7 +74,9 @@ class EmbeddedApp:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
         if _has_screen():
             url = f"{self.endpoint}/next?{urlencode({'inbox': inbox_key})}"
-            background.submit(partial(open_link, url, keep_port=True))
+            self._opened.append(background.submit(partial(open_link, url, keep_port=True)))
+            while len(self._opened) > _KEPT_PORTS:
+                self._opened.pop(0).cancel()
 
     def stop(self) -> None:
         """Stops the app, after everyone whose answer was accepted has seen the page that says so."""
@@ -79,6 +84,8 @@ class EmbeddedApp:
         if self._thread.ident is not None:
             self._thread.join(_JOIN_SECONDS)
         self._reserved.close()
+        for each in self._opened:
+            each.cancel()
 
     def _close_sockets(self) -> None:
         self._listener.close()
@@ -107,8 +114,8 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
     the system can't tell who connects, the address only works once.
 
     Args:
-        keep_port: Keeps the address's port until the call is canceled. The tab has that address until the app replies,
-            so a reload could otherwise reach another user's program.
+        keep_port: On Linux, keeps the address's port until the call is canceled. The tab has that address until the app
+            replies, so a reload could otherwise reach another user's program.
     """
     path, is_open, loop = f"/{secrets.token_urlsafe(16)}", asyncio.Event(), asyncio.get_running_loop()
 
@@ -144,8 +151,8 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
         tasks = [asyncio.create_task(accept())]
         try:
             has_started = await in_daemon_thread(_start_browser, f"http://{LOOPBACK}:{server[1]}{path}")
-            if keep_port:
-                await tasks[0]
+            if keep_port and knows_owners:  # Otherwise, other users could pile up connections.
+                await tasks[0]  # Until canceled.
             return has_started and await wait_for_event(is_open, _START_SECONDS)
         finally:
             for task in tasks:

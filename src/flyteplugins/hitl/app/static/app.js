@@ -447,7 +447,7 @@ function forgetDrafts(question) {
 
 // Some systems hide scroll bars, and someone may have padded a text to push the rest out of view.
 function addScrollHints() {
-  for (const frame of document.querySelectorAll(".shown-scroll, .shown-frame, .shown-text")) {
+  for (const frame of document.querySelectorAll(".shown-scroll, .shown-frame, .shown-text, .shown-words table")) {
     const hint = Object.assign(document.createElement("p"), { className: "shown-note shown-hint", hidden: true });
     frame.after(hint);
     const observer = new ResizeObserver(() => {
@@ -455,7 +455,7 @@ function addScrollHints() {
       if (frame.scrollHeight > frame.clientHeight + 1) directions.push("down");
       if (frame.scrollWidth > frame.clientWidth + 1) directions.push("right");
       hint.hidden = directions.length === 0;
-      hint.textContent = `Scroll ${directions.join(" and ")} to see the rest.`;
+      hint.textContent = `Scroll ${directions.join(" and ")} to see everything.`;
     });
     for (const each of [frame, ...frame.children]) observer.observe(each);
   }
