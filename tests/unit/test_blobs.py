@@ -165,13 +165,16 @@ async def test_a_stream_survives_a_network_error(s3_server: RunningStore) -> Non
         assert await read_upload(store) == sample_bytes(20_000_000)
 
 
-async def test_a_download_survives_a_refused_read(s3_server: RunningStore) -> None:
+@pytest.mark.parametrize("fault", [Fault.status(403), Fault.hang(60)], ids=["refused", "hanging"])
+async def test_a_download_survives_one_bad_read(fault: Fault, s3_server: RunningStore) -> None:
     with fault_proxy(s3_server.port) as proxy, use_env(proxy.environment(s3_server)):
-        store = Store.at(s3_server.fresh())
-        await LargeObjects(store).put_stream(PATH, chunks(sample_bytes(1000)))
-        proxy.fail(matching("GET", PATH), Fault.status(403))
+        objects, content = LargeObjects(Store.at(s3_server.fresh())), sample_bytes(1000)
+        await objects.put_stream(PATH, chunks(content))
 
-        assert await read_upload(store) == sample_bytes(1000)
+        proxy.fail(matching("GET", PATH), fault)
+        assert [chunk async for chunk in objects.stream(PATH, 0, len(content))] == [content]
+        proxy.fail(matching("GET", PATH), fault)
+        assert await objects.read(PATH, len(content)) == content
 
 
 async def test_other_programs_can_find_an_upload(tmp_path: Path) -> None:

@@ -121,6 +121,10 @@ class Backend:
     def bulk(self) -> ObjectStore:
         return self._bulk or self.store
 
+    def store_for(self, size: int) -> ObjectStore:
+        """The client for this many bytes. Its timeout for small ones leaves time to retry a request that hangs."""
+        return self.bulk if size > _BULK_BYTES else self.store
+
     @classmethod
     def at(cls, url: str, options: Mapping[str, Any] | None = None, *, fsync: bool = True) -> Backend:
         """Opens the objects at a URL. See `Store.at`."""
@@ -160,8 +164,7 @@ class Backend:
         """
         write: Callable[[], Awaitable[object]]
         if self.folder is None:
-            store = self.bulk if len(content) > _BULK_BYTES else self.store
-            write = partial(put_bytes, store, path, content, mode)
+            write = partial(put_bytes, self.store_for(len(content)), path, content, mode)
         else:
             write_file = partial(
                 self.folder.write, path, (content,), overwrite=mode == "overwrite", is_durable=is_durable
