@@ -110,8 +110,7 @@ class EmbeddedApp:
 async def open_link(url: str, *, keep_port: bool = False) -> bool:
     """Opens a link in the browser, and returns whether that worked.
 
-    Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user. If
-    the system can't tell who connects, the address only works once.
+    Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
 
     Args:
         keep_port: On Linux, keeps the address's port until the call is canceled. The tab has that address until the app
@@ -121,8 +120,7 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
 
     async def redirect(client: socket.socket) -> None:
         with client, suppress(OSError):
-            request = await loop.sock_recv(client, 65536)
-            if request.startswith(f"GET {path} ".encode()) and (knows_owners or not is_open.is_set()):
+            if (await loop.sock_recv(client, 65536)).startswith(f"GET {path} ".encode()) and not is_open.is_set():
                 client.send(f"HTTP/1.1 303 See Other\r\nLocation: {url}\r\nContent-Length: 0\r\n\r\n".encode())
                 is_open.set()
 
