@@ -285,9 +285,9 @@ def test_a_script_keeps_the_last_ports_that_opened_the_browser(tmp_path: Path, m
     tabs = [open_tab() for _ in range(10)]
     gc.collect()  # asyncio only holds weak references to tasks.
 
-    socket.create_connection((ports.LOOPBACK, urlsplit(tabs[2]).port)).close()
+    socket.create_connection((ports.LOOPBACK, urlsplit(tabs[2]).port or 0)).close()
     with pytest.raises(ConnectionRefusedError):
-        socket.create_connection((ports.LOOPBACK, urlsplit(tabs[0]).port))
+        socket.create_connection((ports.LOOPBACK, urlsplit(tabs[0]).port or 0))
     app.stop()
 
 
