@@ -94,12 +94,13 @@ def header(page: Page, name: str) -> Locator:
 def test_the_page_says_when_a_part_is_out_of_view(app: LocalApp, page: Page) -> None:
     padded = pd.DataFrame([[f"Ada{' ' * 400}"] * 3 + ["Mallory"]])
     forged = {"purpose": "Train\namount: 12" + "\n" * 40, "amount": 99_000}
-    app.open(page, ask(app, SALES, padded, forged, {"a": {"b": list(range(50))}}))
+    markdown = shown.Markdown(f"{'|Ada' * 50}|\n{'|-' * 50}|")
+    app.open(page, ask(app, SALES, padded, markdown, forged, {"a": {"b": list(range(50))}}))
     hints = page.get_by_text("to see everything").filter(visible=True)
 
-    expect(hints).to_have_text(["Scroll right to see everything.", "Scroll down to see everything."])
+    expect(hints).to_have_text([f"Scroll {each} to see everything." for each in ("right", "right", "down")])
     page.get_by_text("50 items").click()
-    expect(hints).to_have_count(3)
+    expect(hints).to_have_count(4)
 
 
 def test_a_click_on_a_heading_sorts_the_table(app: LocalApp, page: Page) -> None:

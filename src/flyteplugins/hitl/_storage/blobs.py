@@ -108,8 +108,8 @@ class LargeObjects:
 
         async def read(position: int) -> bytes:
             try:
-                store, until = self._backend.store_for(CHUNK_BYTES), min(position + CHUNK_BYTES, end)
-                return bytes(await obstore.get_range_async(store, path, start=position, end=until))
+                until = min(position + CHUNK_BYTES, end)
+                return bytes(await obstore.get_range_async(self._backend.store, path, start=position, end=until))
             except FileNotFoundError as error:
                 raise await self._missing_error(path, error) from None
 

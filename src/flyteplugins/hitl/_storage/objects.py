@@ -122,7 +122,7 @@ class Backend:
         return self._bulk or self.store
 
     def store_for(self, size: int) -> ObjectStore:
-        """The client for this many bytes. Its timeout for small ones leaves time to retry a request that hangs."""
+        """The client for an object of this size. Small objects time out sooner, which leaves time for a retry."""
         return self.bulk if size > _BULK_BYTES else self.store
 
     @classmethod

@@ -82,8 +82,9 @@ def parse_addresses(notify: object) -> list[Address]:
 
 
 def named_recipients(notify: object) -> list[str]:
-    """The recipients in `notify=`, sorted: `[]` for `None`, and `["nobody"]` for an empty list, so that they differ.
+    """The recipients in `notify=`, sorted.
 
+    An empty list becomes `["nobody"]`, so that it differs from the default address.
     A secret is identified by its variable name, so you can rotate its URL.
     """
 

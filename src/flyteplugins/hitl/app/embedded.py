@@ -49,7 +49,7 @@ class EmbeddedApp:
         self._listener, self._reserved = take_port(preferred_port)
         self.port: int = self._listener.getsockname()[1]
         self._connections: set[Any] = set()
-        self._opened: list[Future[bool]] = []
+        self._redirects: list[Future[bool]] = []
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
             os.register_at_fork(after_in_child=self._close_sockets)
@@ -74,9 +74,9 @@ class EmbeddedApp:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
         if _has_screen():
             url = f"{self.endpoint}/next?{urlencode({'inbox': inbox_key})}"
-            self._opened.append(background.submit(partial(open_link, url, keep_port=True)))
-            while len(self._opened) > _KEPT_PORTS:
-                self._opened.pop(0).cancel()
+            self._redirects.append(background.submit(partial(open_link, url, keep_port=True)))
+            while len(self._redirects) > _KEPT_PORTS:
+                self._redirects.pop(0).cancel()
 
     def stop(self) -> None:
         """Stops the app, after everyone whose answer was accepted has seen the page that says so."""
@@ -84,7 +84,7 @@ class EmbeddedApp:
         if self._thread.ident is not None:
             self._thread.join(_JOIN_SECONDS)
         self._reserved.close()
-        for each in self._opened:
+        for each in self._redirects:
             each.cancel()
 
     def _close_sockets(self) -> None:
