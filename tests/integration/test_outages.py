@@ -98,6 +98,7 @@ async def test_a_late_question_is_pending_while_its_timeout_cannot_be_written(
 ) -> None:
     event = await hitl.new_event.aio("deploy", data_type=bool, timeout_seconds=0.01)
     proxy.fail(matching("PUT", "/responses/"), Fault.status(403), times=1000)
+    await asyncio.sleep(0.1)  # Asking may return before the deadline.
 
     assert await asyncio.wait_for(event.status.aio(), 60) == "pending"
     assert "pending until its timeout is saved" in caplog.text
