@@ -51,7 +51,10 @@ RETRY_PAUSES = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 _REFUSED_READS = 4
 """How often a read is repeated after status 401 or 403, which may come from one bad server among several."""
 
-_CLIENT_OPTIONS: dict[str, Any] = {"timeout": "5s", "connect_timeout": "3s"}
+REPLY_SECONDS = 5
+"""How long to wait for a small reply, or for the start of a large one. That leaves time for a retry."""
+
+_CLIENT_OPTIONS: dict[str, Any] = {"timeout": f"{REPLY_SECONDS}s", "connect_timeout": "3s"}
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
 _BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one try.
@@ -60,7 +63,7 @@ _BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one tr
 _BULK_OPTIONS: dict[str, Any] = {"timeout": "60s", "connect_timeout": "3s"}
 _BULK_RETRY_CONFIG: RetryConfig = {
     "max_retries": 10,
-    "retry_timeout": timedelta(seconds=30),
+    "retry_timeout": timedelta(seconds=90),  # Longer than the timeout, or a request that hangs isn't retried.
     "backoff": {"max_backoff": timedelta(seconds=2)},
 }
 
