@@ -50,6 +50,13 @@ def test_each_class_has_a_converter() -> None:
     assert {kind.__name__ for kind in CONVERTERS} == set(show.__all__)
 
 
+@pytest.mark.parametrize(
+    "thing", ["a\udcff", {"file": "a\udcff"}, show.Diff("a\udcff", ""), pd.Series(["a\udcff"], dtype=object)]
+)
+def test_half_of_a_surrogate_pair_is_escaped(thing: Any) -> None:
+    assert rb"a\udcff" in file_content(draft(thing))
+
+
 class TestStoring:
     pytestmark = pytest.mark.asyncio
 
@@ -126,6 +133,7 @@ class TestStoring:
             ([show.Json(1, name="../a")], "`show[0]`: `name='../a'` can't be used in a prompt"),
             ([show.Json(1, name="a"), show.Json(2, name="a")], "`show` has several objects with the name 'a'"),
             ([show.Json(1, title="t" * 201)], "`show[0]`: `title` has 201 characters. The limit is 200"),
+            ([show.Json(1, title="\ud800")], "`show[0]`: `title` contains half of a surrogate pair"),
         ],
     )
     async def test_errors(self, thing: Any, expected: str, blobs: Blobs) -> None:

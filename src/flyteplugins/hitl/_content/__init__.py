@@ -127,6 +127,8 @@ def _check_labels(shown: Any) -> None:
             raise CannotShow(f"`{field}={short_repr(words)}` is {type_of(words)}. Pass text.")
         if len(words) > limit:
             raise CannotShow(f"`{field}` has {len(words):,} characters. The limit is {limit:,}. Shorten it.")
+        if re.search(r"[\ud800-\udfff]", words):
+            raise CannotShow(f"`{field}` contains half of a surrogate pair, which isn't valid Unicode. Remove it.")
     if shown.name and not _NAME.fullmatch(shown.name):
         raise CannotShow(
             f"`name={short_repr(shown.name)}` can't be used in a prompt. Use letters, digits, dots, hyphens and "

@@ -98,7 +98,8 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
 
 
 def _text_source(content: str) -> Source:
-    return Source(content=content.encode(), media_type=TEXT)
+    # Half of a surrogate pair may come from a file name, or from JSON that someone uploaded.
+    return Source(content=content.encode(errors="backslashreplace"), media_type=TEXT)
 
 
 def _whole_lines(head: bytes) -> bytes:

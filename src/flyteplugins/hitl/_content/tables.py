@@ -138,7 +138,7 @@ def _pandas_rows(frame: Any, limit: int, workspace: Workspace) -> Rows:
             frame.isetitem(number, _stable_cells(column).set_axis(frame.index))
     if frame.index.dtype == object and frame.index.nlevels == 1:
         frame.index = _stable_cells(frame.index.get_level_values(0))
-    write = partial(frame.to_csv, index=has_index, encoding="utf-8", lineterminator="\n", escapechar=_ESCAPE)
+    write = partial(frame.to_csv, index=has_index, errors="backslashreplace", lineterminator="\n", escapechar=_ESCAPE)
     source = _write_csv(write, workspace)
     head = frame.head(limit)
     if has_index:
