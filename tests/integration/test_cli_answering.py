@@ -198,8 +198,8 @@ def test_a_name_does_not_answer_the_question_after_one_that_someone_else_answere
     assert not approve("Deploy to production?", on_asked=answer_by_name)
     assert "may be new to you" in errors[0]
 
-    assert approve("Deploy?", idempotency_key="monday", on_asked=answer_with_link)
-    assert approve("Deploy?", idempotency_key="tuesday", on_asked=answer_by_name)  # An unrelated job.
+    assert approve("Deploy to staging?", idempotency_key="staging", on_asked=answer_with_link)
+    assert not approve("Deploy to production?", idempotency_key="production", on_asked=answer_by_name)
 
 
 @pytest.mark.parametrize("is_nested", [False, True])

@@ -20,7 +20,6 @@ from .._events.inbox import InboxFilter, closed_requests
 from .._events.links import Credentials
 from .._events.uploads import file_field
 from .._events.waiter import Retries
-from .._flyte.context import SCRIPT
 from .._forms.choices import VARIANT
 from .._forms.field_type import FormEntries, FormField, FormRow, path_of
 from .._forms.files import FileField
@@ -136,10 +135,9 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
     asked, name = await session.service.requests_of(request.origin), request.question.name
     others = [each for each in asked if each.question.name == name and each.request_id != request.request_id]
     outcomes = [await session.service.response(each) for each in others[-1:]]
-    # Questions inside traces, other tools and tasks have other origins. But unrelated scripts with keys share a run.
-    if request.origin.run != SCRIPT or Form(request.question.answer_schema).kind == "tool_call":
-        closed = closed_requests(session.service, _CLOSED_TO_CHECK, InboxFilter(scope=request.origin.run_id()))
-        outcomes += [outcome async for each, outcome in closed if each.question.name == name][:1]
+    # Questions inside traces, other tools and tasks have other origins.
+    closed = closed_requests(session.service, _CLOSED_TO_CHECK, InboxFilter(scope=request.origin.run_id()))
+    outcomes += [outcome async for each, outcome in closed if each.question.name == name][:1]
     # A question without an outcome timed out while no task was waiting.
     if any(each is None or each.channel not in (Channel.CLI, Channel.TERMINAL) for each in outcomes):
         raise InvalidParameter(
