@@ -84,7 +84,7 @@ def parse_addresses(notify: object) -> list[Address]:
 def named_recipients(notify: object) -> list[str]:
     """The recipients in `notify=`, sorted.
 
-    An empty list becomes `["nobody"]`, so that it differs from the default address.
+    `notify=[]` returns `["nobody"]`, to tell it apart from `notify=None`.
     A secret is identified by its variable name, so you can rotate its URL.
     """
 

@@ -149,7 +149,7 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
         tasks = [asyncio.create_task(accept())]
         try:
             has_started = await in_daemon_thread(_start_browser, f"http://{LOOPBACK}:{server[1]}{path}")
-            if keep_port and knows_owners:  # Otherwise, other users could pile up connections.
+            if keep_port and knows_owners:  # Without `knows_owners`, other users could pile up connections.
                 await tasks[0]  # Until canceled.
             return has_started and await wait_for_event(is_open, _START_SECONDS)
         finally:

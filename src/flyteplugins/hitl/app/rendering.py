@@ -113,7 +113,7 @@ def _field_warning(field: FormField) -> Markup:
 
 def rounded(text: str) -> str:
     """Rounds long numbers in tables: to six decimal places, or to six significant digits below one."""
-    # Non-ASCII text ends in “…”, or has digits that this Python may not know.
+    # Skip non-ASCII text. It was cut off with “…”, or has digits that this Python may not know.
     if not (text.isascii() and re.search(r"\.[0-9]{7}", text)):
         return text
     number = float(text)

@@ -447,7 +447,7 @@ function forgetDrafts(question) {
 
 // Some systems hide scroll bars, and someone may have padded a text to push the rest out of view.
 function addScrollHints() {
-  for (const frame of document.querySelectorAll(".shown-scroll, .shown-frame, .shown-text, .shown-words table")) {
+  for (const frame of document.querySelectorAll(".shown-scroll, .shown-frame, .shown-text, .prompt table")) {
     const hint = Object.assign(document.createElement("p"), { className: "shown-note shown-hint", hidden: true });
     frame.after(hint);
     const observer = new ResizeObserver(() => {
