@@ -800,6 +800,9 @@ class TestWhatPeopleSend:
 
         assert preview_json(draft(frame))["rows"] == [["0:01:30", "b'a'"]]
 
+    def test_a_tree_says_that_a_long_key_is_cut(self) -> None:
+        assert draft({"a" * 3_000: 1}).details["is_cut"]
+
     def test_a_diff_says_that_a_long_line_is_cut(self) -> None:
         assert draft(show.Diff("a" * 3_000, "a" * 3_000 + "b")).details["is_cut"]
 

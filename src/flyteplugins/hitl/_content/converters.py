@@ -204,8 +204,10 @@ class _TreePreview:
                 self.is_cut = True
                 break
             self._nodes_left -= 1
-            self._bytes_left -= len(preview_json(key[:_MAX_STRING])) if key else 0
-            shown.append([None if key is None else key[:_MAX_STRING], self.node(item, depth + 1)])
+            label = key and truncate(key, _MAX_STRING)
+            self.is_cut |= label != key
+            self._bytes_left -= len(preview_json(label)) if label else 0
+            shown.append([label, self.node(item, depth + 1)])
         return {"type": kind, "count": len(items), "items": shown}
 
 
