@@ -103,6 +103,17 @@ def test_the_page_says_when_a_part_is_out_of_view(app: LocalApp, page: Page) -> 
     expect(hints).to_have_count(4)
 
 
+@pytest.mark.parametrize("show_as", [shown.Text, "```\n{}\n```".format], ids=["text", "code block"])
+def test_a_wrapped_line_does_not_look_like_a_new_one(show_as: Any, app: LocalApp, page: Page) -> None:
+    pictures = set()
+    for number, gap in enumerate((" ", "\n")):
+        # The second word never fits into the first row.
+        app.open(page, ask(app, show_as(f"-- a{gap}{'b' * 200}"), name=f"run_{number}"))
+        pictures.add(page.locator("pre").screenshot())
+
+    assert len(pictures) == 2
+
+
 def test_a_click_on_a_heading_sorts_the_table(app: LocalApp, page: Page) -> None:
     app.open(page, ask(app, SALES))
     assert cells(page, 1) == ["Ada", "grace", "Émile", "–", "Bob 10", "Bob 9"]

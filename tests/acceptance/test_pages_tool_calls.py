@@ -36,6 +36,11 @@ def test_parallel_calls_in_one_inbox(browser: Browser, tmp_path: Path) -> None:
             assert page.get_by_label("SQL", exact=True).evaluate("field => field.scrollHeight <= field.offsetHeight")
             undo = page.get_by_role("group", name="Undo (read-only)")
             assert undo.evaluate("box => box.scrollHeight <= box.offsetHeight && box.scrollWidth <= box.offsetWidth")
+            sql, pictures = page.get_by_label("SQL", exact=True), set()
+            for text in (f"-- a {'b' * 200}", f"-- a\n{'b' * 200}", sql.input_value()):
+                sql.fill(text)
+                pictures.add(sql.screenshot())
+            assert len(pictures) == 3  # A wrapped line doesn't look like a new one.
             for limit, label in (("5", "Run with changes"), ("10", "Run")):
                 page.get_by_label("Limit").fill(limit)
                 page.get_by_label("Limit").press("Enter")  # Must not run the tool.

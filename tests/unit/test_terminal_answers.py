@@ -14,7 +14,7 @@ from flyteplugins.hitl._events.answers import Submission
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._forms.tool_arguments import Parameters
 from flyteplugins.hitl._storage.records import Initial
-from flyteplugins.hitl._workflow.terminal import TerminalReply, terminal_reply
+from flyteplugins.hitl._workflow.terminal import TerminalReply, format_call, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer
 from tests.unit.questions import create_request, question
 
@@ -105,6 +105,13 @@ async def test_an_argument_of_a_tool_cannot_imitate_another() -> None:
     spec = Parameters(lambda amount, reason: None).spec({"amount": 900, "reason": "Late\nAmount: 9"}, ())
 
     assert spec.form().proposed_call().splitlines() == ["Amount: 900", "Reason: Late", "  > Amount: 9"]
+
+
+async def test_a_wrapped_line_of_an_argument_cannot_imitate_a_new_one() -> None:
+    spec = Parameters(lambda sql: None).spec({"sql": "DELETE FROM t -- one WHERE id = 7\nLIMIT 1"}, ())
+
+    rows = format_call(spec.form(), {}, indent=0, width=31).splitlines()
+    assert rows == ["SQL: DELETE FROM t -- one ", "  ↳ WHERE id = 7", "  > LIMIT 1"]
 
 
 @pytest.mark.parametrize("sql", ["DROP TABLE users" + "\n" * 500, "DROP TABLE users\u3164"], ids=["long", "invisible"])

@@ -38,7 +38,7 @@ _LOGGED_CHARACTERS, _LOGGED_LINES = 20_000, 300  # At each end of a message in F
 
 _MISLEADING = re.compile(r"\r(?!\n)|[\x0b\x0c\x85\u2028-\u202e\u2066-\u2069]")
 
-_PLAIN = str.maketrans({"“": '"', "”": '"', "’": "'", "…": "...", "–": "-"})
+_PLAIN = str.maketrans({"“": '"', "”": '"', "’": "'", "…": "...", "–": "-", "↳": "+"})
 """ASCII replacements for the punctuation in our messages."""
 
 _short = reprlib.Repr()

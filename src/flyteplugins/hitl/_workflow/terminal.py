@@ -123,13 +123,13 @@ def why_not_shown(question: Question) -> str | None:
 def format_call(form: Form, value: JsonValue, indent: int, width: int | None = None) -> str:
     """Formats a tool call, or the answer to one. The width defaults to that of this terminal.
 
-    Marks each line that continues an argument, so that it can't pass for another argument. That includes long lines,
-    which the terminal would wrap without a mark.
+    Each further line of an argument starts with `>`, so that it can't pass for another argument. The rest of a long
+    line starts with `↳` instead, so that it can't pass for a new line, which would end a comment in a script.
     """
     mark = "\n  > "
     columns = max((width or shutil.get_terminal_size().columns) - indent - len(mark), 10)
     arguments = (clean(each).split("\n") for each in form.format(value).lines())
-    return "\n".join(mark.join(row for line in lines for row in _wrap(line, columns)) for lines in arguments)
+    return "\n".join(mark.join("\n  ↳ ".join(_wrap(line, columns)) for line in lines) for lines in arguments)
 
 
 def _wrap(line: str, columns: int) -> Iterator[str]:

@@ -461,8 +461,19 @@ function addScrollHints() {
   }
 }
 
+// In a script, a line break ends a comment. So a line that only wraps must not look like two lines.
+function showAsLines(element, text) {
+  const lines = new DocumentFragment();
+  // Each element costs time, so lines that are too short to wrap share one.
+  for (const [part, short] of text.matchAll(/((?:[ -~]{0,12}\r?\n)+)|[^\n]+\n?/g)) {
+    lines.append(Object.assign(document.createElement("span"), { className: short ? "" : "line", textContent: part }));
+  }
+  element.replaceChildren(lines);
+}
+
 showTimesInTheReadersZone();
 addScrollHints();
+for (const element of document.querySelectorAll(".shown-text, .prompt pre code")) showAsLines(element, element.textContent);
 const live = document.getElementById("live");
 const clockDifference = live ? Date.parse(live.dataset.now) - Date.now() : 0;
 countDown();
