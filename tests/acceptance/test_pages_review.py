@@ -463,6 +463,34 @@ def test_unsaved_decisions_reach_the_review_of_the_next_run(app: LocalApp, page:
     watched.faults.clear()  # The browser logs the 409.
 
 
+def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(["same", "same"], int, initial=[0, 0])
+    app.open(page, request)
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    field = page.locator("#review-form input[name=value]")
+    field.fill("5")
+    field.press("Enter")
+    heading(page, 2, 2)
+    page.goto(f"{app.link(request).url}&item=1")
+    expect(page.get_by_text("the form doesn’t show it")).to_be_visible()
+
+    page.get_by_role("button", name="Apply to similar").click()
+    confirm(page, "Apply")
+    expect(page.locator(".review-saved")).to_have_text("Offline: 2 on this device")
+    field.fill("7")
+    field.press("Enter")
+    expect(page.locator("#review-send")).to_be_focused()
+    page.get_by_role("button", name="Undo").click()
+    page.unroute("**/review/progress")
+    page.reload()
+
+    all_kept(page)
+    assert app.decisions(request) == {0: 5, 1: 5}
+    expect(page.get_by_text("the form doesn’t show it")).to_be_hidden()
+    watched.faults.clear()  # The browser logs each 503.
+
+
 def test_one_invalid_decision_does_not_discard_others_from_an_outage(
     app: LocalApp, page: Page, watched: Watched
 ) -> None:

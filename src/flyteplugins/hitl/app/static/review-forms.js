@@ -69,6 +69,14 @@ class ReviewForms {
     this.replace(item, true);
   }
 
+  // `pending` is the item's decision that the app doesn't have yet, if there is one.
+  warnIfOutdated(pending) {
+    this.form.querySelector(".review-outdated")?.remove();
+    if (!pending || !this.saved || JSON.stringify(pending.filter(([name]) => name !== "copied")) === JSON.stringify(this.saved)) return;
+    const textContent = "Your latest decision on this item isn’t saved yet, so the form doesn’t show it.";
+    this.form.querySelector(".review-state").after(Object.assign(document.createElement("p"), { className: "notice notice-info review-outdated", textContent }));
+  }
+
   leave() {
     const left = this.left.get(this.number);
     if (isTypedIn(this.form, this.saved)) this.left.set(this.number, { form: this.form, saved: this.saved, isSent: false });

@@ -232,6 +232,7 @@ class Review {
       this.fill(item);
     }
     if (this.isChoice) this.mark(item);
+    else this.forms.warnIfOutdated(this.queue.pending.get(this.number));
     this.previous.disabled = this.number === 0;
     this.next.disabled = this.number === this.count - 1;
     document.getElementById("review-apply").disabled = !this.decided.has(this.number);
@@ -285,14 +286,14 @@ class Review {
     if (this.isChoice && !isWithdrawal) return this.choose(submitter.value);
     if ((!isWithdrawal && this.isRepeat(number)) || this.isMoving) return undefined;
     if (isWithdrawal) {
-      this.remember([[number, this.forms ? this.forms.saved : this.entriesBefore(number)]]);
+      this.remember([[number, this.decision]]);
       await this.change([[number, null]], number, "Cleared. ");
       return undefined;
     }
     const entries = entriesOf(form);
     const typedIn = document.activeElement.matches(TEXT_FIELDS) ? document.activeElement.id : null;
     this.noteSave(number);
-    this.remember([[number, this.decided.has(number) ? this.forms.saved : null]]);
+    this.remember([[number, this.decision]]);
     this.forms.sent(entries);
     this.problem = null;
     this.queue.put(number, entries);
@@ -338,7 +339,7 @@ class Review {
     if (this.isRepeat(number) || this.isMoving) return undefined;
     this.noteSave(number);
     const label = this.labelOf(key);
-    this.remember([[number, this.entriesBefore(number)]]);
+    this.remember([[number, this.decision]]);
     this.put([[number, [["value", key]]]]);
     return this.goOn(number, `${label}. `);
   }
@@ -348,8 +349,10 @@ class Review {
     return button ? button.querySelector(".review-label").textContent : key;
   }
 
-  entriesBefore(number) {
-    return this.decided.has(number) ? [["value", this.decided.get(number)]] : null;
+  // The decision on the current item. Its form comes from the app, so it may lack one that isn't saved yet.
+  get decision() {
+    if (!this.decided.has(this.number)) return null;
+    return this.forms ? this.queue.pending.get(this.number) ?? this.forms.saved : [["value", this.decided.get(this.number)]];
   }
 
   put(changes) {
@@ -428,7 +431,7 @@ class Review {
     if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
     const rest = alike.filter((each) => each !== number && !this.decided.has(each));
     if (!rest.length) return announce("There are no similar undecided items.");
-    const entries = this.isChoice ? [["value", this.decided.get(number)]] : [...this.forms.saved, ["copied", ""]];
+    const entries = this.isChoice ? this.decision : [...this.decision, ["copied", ""]];
     const words = this.isChoice ? `“${this.labelOf(this.decided.get(number))}”` : "this decision";
     const more = rest.length === 1 ? "1 more item" : `${rest.length.toLocaleString("en")} more items`;
     if (!(await askFirst(`Apply ${words} to ${more} like this one?`, "Apply"))) return undefined;
