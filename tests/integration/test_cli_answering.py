@@ -7,6 +7,8 @@ import json
 import os
 import shutil
 import subprocess
+import sys
+import tempfile
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -496,6 +498,17 @@ def test_file_uploads(store_url: str, tmp_path: Path) -> None:
     assert (value["scan"]["name"], value["scan"]["media_type"]) == ("scan=1.pdf", "application/pdf")
     assert stored(asker, request, value["scan"]) == scan.read_bytes()
     assert [stored(asker, request, each) for each in value["pages"]] == [b"one", b"one"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has /dev/full.")
+def test_an_upload_names_a_full_disk(local_store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    request = Asker(local_store).ask(File)
+    (scan := tmp_path / "scan.pdf").write_bytes(bytes(3_000_000))
+    monkeypatch.setattr(tempfile, "TemporaryFile", lambda **options: open("/dev/full", "r+b"))  # noqa: SIM115
+
+    done = hitl("answer", request.request_id, "--file", str(scan), store=local_store)
+
+    assert (done.code, "set TMPDIR" in done.errors) == (6, True)
 
 
 def test_rejected_files_leave_the_question_open(local_store: str, tmp_path: Path) -> None:

@@ -25,6 +25,7 @@ from .._forms.field_type import FormEntries, FormField, FormRow, path_of
 from .._forms.files import FileField
 from .._forms.form import Form
 from .._forms.validation import ROOT, InvalidValue, label_from_name, read_json
+from .._storage.objects import is_disk_full
 from .._storage.records import Request, Response, origin_part
 from .._storage.store import new_nonce
 from .._text import clean_line
@@ -277,6 +278,8 @@ async def _upload(session: Session, request: Request, field: FileField, path: Pa
     try:
         record = await uploads.receive(request.request_id, limits, _chunks(path), name=path.name, media_type="")
     except OSError as error:
+        if is_disk_full(error):
+            raise StoreUnavailable("The upload needs a temporary file. Free up disk space, or set TMPDIR.") from None
         raise InvalidParameter(f"Could not read {path}: {error}") from None
     return record.upload_id
 
