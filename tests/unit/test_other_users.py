@@ -264,6 +264,33 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can tell who connects.")
+@pytest.mark.asyncio
+async def test_a_flood_cannot_make_a_command_give_up_the_port_that_its_browser_waits_for(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    opened: queue.Queue[str] = queue.Queue()
+
+    def flood(address: str) -> bool:
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "getuid", lambda: -1)  # Now this process counts as another user.
+            for _ in range(128):
+                with socket.create_connection((ports.LOOPBACK, urlsplit(address).port or 0)) as connection:
+                    assert not connection.recv(1)
+        opened.put(address)
+        return True
+
+    monkeypatch.setattr(embedded, "_start_browser", flood)
+    monkeypatch.setattr(embedded, "_START_SECONDS", 0.01)
+    opening = asyncio.create_task(embedded.open_link("http://127.0.0.1/"))
+    address = await asyncio.to_thread(opened.get, timeout=30)
+    await asyncio.wait([opening], timeout=0.5)
+
+    assert (await asyncio.to_thread(httpx.get, address)).is_redirect
+    assert await opening
+    assert caplog.text.count("Another user is flooding") == 1
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can tell who connects.")
 def test_a_script_keeps_the_last_ports_that_opened_the_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     opened: queue.Queue[str] = queue.Queue()
 

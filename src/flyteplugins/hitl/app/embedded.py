@@ -33,6 +33,7 @@ from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of
 logger = logging.getLogger("flyteplugins.hitl")
 
 _START_SECONDS = 60.0  # How long a browser has to start.
+_FLOOD_CONNECTIONS = 100  # Fewer than it takes to fill a listener's queue.
 _KEPT_PORTS = 8  # Each run opens a tab, and each tab's port takes five file descriptors.
 _JOIN_SECONDS = 20.0  # Longer than the server's own limit, in case the disk hangs.
 
@@ -111,12 +112,15 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
     """Opens a link in the browser, and returns whether that worked.
 
     Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
+    If they flood that address, this warns and waits for the browser without a time limit. Otherwise, they could delay
+    its connection until the port is free, and take it.
 
     Args:
         keep_port: On Linux, keeps the address's port until the call is canceled. The tab has that address until the app
             replies, so a reload could otherwise reach another user's program.
     """
     path, is_open, loop = f"/{secrets.token_urlsafe(16)}", asyncio.Event(), asyncio.get_running_loop()
+    rejected = 0
 
     async def redirect(client: socket.socket) -> None:
         with client, suppress(OSError):
@@ -125,6 +129,7 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
                 is_open.set()
 
     async def accept() -> None:
+        nonlocal rejected
         # One at a time, so that other users can't use up the files of this process.
         while True:
             try:
@@ -139,6 +144,11 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
                     is_own = await in_thread(is_own_connection, address, server)
                 if is_own:
                     tasks.append(asyncio.create_task(redirect(client.dup())))
+                elif (rejected := rejected + 1) == _FLOOD_CONNECTIONS:
+                    logger.warning(
+                        "Another user is flooding the address that opens your browser. If the new tab is blank, "
+                        "close it before you stop this program, or it may load that user's page."
+                    )
             await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
     listener, reserved = await in_thread(take_port, None)
@@ -151,7 +161,9 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
             has_started = await in_daemon_thread(_start_browser, f"http://{LOOPBACK}:{server[1]}{path}")
             if keep_port and knows_owners:  # Without `knows_owners`, other users could pile up connections.
                 await tasks[0]  # Until canceled.
-            return has_started and await wait_for_event(is_open, _START_SECONDS)
+            if has_started and not await wait_for_event(is_open, _START_SECONDS) and rejected >= _FLOOD_CONNECTIONS:
+                await is_open.wait()
+            return has_started and is_open.is_set()
         finally:
             for task in tasks:
                 task.cancel()
