@@ -473,7 +473,7 @@ def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page
     field.press("Enter")
     heading(page, 2, 2)
     page.goto(f"{app.link(request).url}&item=1")
-    expect(page.get_by_text("the form doesn’t show it")).to_be_visible()
+    expect(page.get_by_text("doesn’t show your latest change")).to_be_visible()
 
     page.get_by_role("button", name="Apply to similar").click()
     confirm(page, "Apply")
@@ -487,7 +487,7 @@ def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page
 
     all_kept(page)
     assert app.decisions(request) == {0: 5, 1: 5}
-    expect(page.get_by_text("the form doesn’t show it")).to_be_hidden()
+    expect(page.get_by_text("doesn’t show your latest change")).to_be_hidden()
     watched.faults.clear()  # The browser logs each 503.
 
 

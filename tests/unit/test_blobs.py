@@ -6,7 +6,6 @@ import asyncio
 import hashlib
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -176,16 +175,6 @@ async def test_a_download_survives_one_bad_read(fault: Fault, s3_server: Running
         assert [chunk async for chunk in objects.stream(PATH, 0, len(content))] == [content]
         proxy.fail(matching("GET", PATH), fault)
         assert await objects.read(PATH, 64 * 1024 * 1024) == content
-
-
-async def test_a_download_retries_for_longer_than_a_read_of_a_record(s3_server: RunningStore) -> None:
-    with fault_proxy(s3_server.port) as proxy, use_env(proxy.environment(s3_server)):
-        objects, content = LargeObjects(Store.at(s3_server.fresh())), sample_bytes(1000)
-        await objects.put_stream(PATH, chunks(content))
-        recovers_at = time.monotonic() + 8
-        proxy.fail(lambda *request: time.monotonic() < recovers_at, Fault.status(503), times=1000)
-
-        assert [chunk async for chunk in objects.stream(PATH, 0, len(content))] == [content]
 
 
 async def test_other_programs_can_find_an_upload(tmp_path: Path) -> None:

@@ -98,7 +98,7 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
 
 
 def _text_source(content: str) -> Source:
-    # Half of a surrogate pair may come from a file name, or from JSON that someone uploaded.
+    # Half of a surrogate pair may come from a file name, or from a text that was cut off.
     return Source(content=content.encode(errors="backslashreplace"), media_type=TEXT)
 
 

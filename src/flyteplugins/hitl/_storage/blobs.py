@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import obstore
 from obstore.exceptions import GenericError
@@ -18,8 +17,6 @@ from ..errors import DamagedRecord
 from .folders import LocalFolder
 from .objects import ERRORS, REPLY_SECONDS, put_bytes
 from .store import Store
-
-T = TypeVar("T")
 
 CHUNK_BYTES = 256 * 1024
 """The size of one read. A slow client keeps a few chunks in memory."""
@@ -114,8 +111,7 @@ class LargeObjects:
         async def read(position: int) -> bytes:
             try:
                 until = min(position + CHUNK_BYTES, end)
-                chunk = obstore.get_range_async(self._backend.bulk, path, start=position, end=until)
-                return bytes(await self._unless_it_hangs(chunk))
+                return bytes(await obstore.get_range_async(self._backend.store, path, start=position, end=until))
             except FileNotFoundError as error:
                 raise await self._missing_error(path, error) from None
 
@@ -127,7 +123,10 @@ class LargeObjects:
 
         async def read() -> bytes:
             try:
-                found = await self._unless_it_hangs(obstore.get_async(self._backend.store_for(limit), path))
+                reply = obstore.get_async(self._backend.store_for(limit), path)
+                found = await (reply if self._backend.folder else with_timeout(REPLY_SECONDS, reply))
+            except asyncio.TimeoutError:  # The client for large objects would wait too long for a retry.
+                raise GenericError("Its server did not answer in time.") from None
             except FileNotFoundError as error:
                 raise await self._missing_error(path, error) from None
             if found.meta["size"] > limit:
@@ -138,15 +137,6 @@ class LargeObjects:
             return bytes(await found.bytes_async())
 
         return await self._backend.retry(read, "read", path)
-
-    async def _unless_it_hangs(self, reply: Awaitable[T]) -> T:
-        """Gives up on a bucket early enough to retry. The client for large objects would wait for a minute."""
-        if self._backend.folder is not None:
-            return await reply
-        try:
-            return await with_timeout(REPLY_SECONDS, reply)
-        except asyncio.TimeoutError:
-            raise GenericError("Its server did not answer in time.") from None
 
     async def _missing_error(self, path: str, error: FileNotFoundError) -> DamagedRecord:
         await self._backend.check_missing(path, error)

@@ -112,7 +112,7 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
     """Opens a link in the browser, and returns whether that worked.
 
     Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
-    If they flood that address, this warns and waits for the browser without a time limit. Otherwise, they could delay
+    If they flood that address, this warns and waits for the browser without a time limit. With one, they could delay
     its connection until the port is free, and take it.
 
     Args:

@@ -463,12 +463,14 @@ function addScrollHints() {
 
 // In a script, a line break ends a comment. So a line that only wraps must not look like two lines.
 function showAsLines(element, text) {
-  const lines = new DocumentFragment();
-  // Each element costs time, so lines that are too short to wrap share one.
+  if (!element.children.length) element.replaceChildren();
+  const unused = [...element.children].reverse();
+  // Elements are slow to lay out, so unchanged lines keep theirs, and lines that are too short to wrap share one.
   for (const [part, short] of text.matchAll(/((?:[ -~]{0,12}\r?\n)+)|[^\n]+\n?/g)) {
-    lines.append(Object.assign(document.createElement("span"), { className: short ? "" : "line", textContent: part }));
+    const span = unused.pop() ?? element.appendChild(document.createElement("span"));
+    if (span.textContent !== part) Object.assign(span, { className: short ? "" : "line", textContent: part });
   }
-  element.replaceChildren(lines);
+  for (const span of unused) span.remove();
 }
 
 showTimesInTheReadersZone();

@@ -69,11 +69,13 @@ class ReviewForms {
     this.replace(item, true);
   }
 
-  // `pending` is the item's decision that the app doesn't have yet, if there is one.
+  // `pending` is the item's decision that the app doesn't have yet: its entries, null if it was cleared, or undefined.
   warnIfOutdated(pending) {
     this.form.querySelector(".review-outdated")?.remove();
-    if (!pending || !this.saved || JSON.stringify(pending.filter(([name]) => name !== "copied")) === JSON.stringify(this.saved)) return;
-    const textContent = "Your latest decision on this item isn’t saved yet, so the form doesn’t show it.";
+    if (pending === undefined || !this.saved) return;
+    const entries = pending?.filter(([name]) => name !== "copied");
+    if (JSON.stringify(entries) === JSON.stringify(this.saved)) return;
+    const textContent = "The form doesn’t show your latest change, because it isn’t saved yet.";
     this.form.querySelector(".review-state").after(Object.assign(document.createElement("p"), { className: "notice notice-info review-outdated", textContent }));
   }
 

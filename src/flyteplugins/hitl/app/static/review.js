@@ -349,7 +349,7 @@ class Review {
     return button ? button.querySelector(".review-label").textContent : key;
   }
 
-  // The decision on the current item. Its form comes from the app, so it may lack one that isn't saved yet.
+  // The current item's decision. Prefer a pending one, because the form only shows what the app has saved.
   get decision() {
     if (!this.decided.has(this.number)) return null;
     return this.forms ? this.queue.pending.get(this.number) ?? this.forms.saved : [["value", this.decided.get(this.number)]];
@@ -429,6 +429,7 @@ class Review {
     if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you moved on during the search.");
     const alike = await search;
     if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
+    if (!this.decided.has(number)) return showNotice("Someone else has cleared this decision.");
     const rest = alike.filter((each) => each !== number && !this.decided.has(each));
     if (!rest.length) return announce("There are no similar undecided items.");
     const entries = this.isChoice ? this.decision : [...this.decision, ["copied", ""]];
@@ -453,6 +454,7 @@ class Review {
         this.forms.kept(number);
         this.items.forget(number);
       }
+      this.forms.warnIfOutdated(this.queue.pending.get(this.number));
       setTimeout(() => this.updateForm()); // Later, because the page usually goes on to another item.
     }
     this.ownEntries += 1;
