@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import gc
 import html
+import http.client
 import re
 import socket
+import struct
 import subprocess
 import sys
 import time
@@ -16,6 +19,7 @@ from pathlib import Path
 import httpx
 import pytest
 from flyte.io import File
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from tests.support.sites import LocalApp, local_app
 from tests.support.time_limits import shorten
@@ -62,6 +66,24 @@ def running_script(store: Path) -> Iterator[tuple[subprocess.Popen[str], int]]:
     with subprocess.Popen(command, text=True, stdin=pipe, stdout=pipe, stderr=pipe) as script:
         assert script.stdout is not None
         yield script, int(script.stdout.readline())
+
+
+def test_connections_that_were_reset_do_not_stay_in_memory(app: LocalApp) -> None:
+    def connections_in_memory() -> int:
+        gc.collect()
+        return sum(issubclass(type(each), HttpToolsProtocol) for each in gc.get_objects())
+
+    before = connections_in_memory()
+    for _ in range(50):
+        with connected(app.port) as connection:
+            connection.sendall(b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+            with http.client.HTTPResponse(connection) as reply:
+                reply.begin()
+                reply.read()
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    httpx.get(f"{app.endpoint}/health", timeout=20)
+
+    assert connections_in_memory() < before + 25
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the open files of another process")

@@ -94,6 +94,9 @@ class Connection(HttpToolsProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._check.cancel()
+        if self.timeout_keep_alive_task is not None:
+            # After a reset, uvicorn leaves this timer running, which keeps the last request in memory.
+            self.timeout_keep_alive_task.cancel()
         self._request_state()["has_hung_up"] = True
         super().connection_lost(exc)
 
