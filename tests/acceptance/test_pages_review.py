@@ -491,6 +491,19 @@ def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page
     watched.faults.clear()  # The browser logs each 503.
 
 
+def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(texts(2))
+    save_decisions(app, request, {0: False})
+    page.route("**/progress?*", lambda route: route.fulfill(status=503))
+    page.goto(f"{app.link(request).url}&item=1")
+    ready(page)
+    page.keyboard.press("y")
+    heading(page, 2, 2)
+
+    expect(page.get_by_role("button", name="Undo")).to_be_disabled()
+    watched.faults.clear()  # The browser logs each 503.
+
+
 def test_one_invalid_decision_does_not_discard_others_from_an_outage(
     app: LocalApp, page: Page, watched: Watched
 ) -> None:

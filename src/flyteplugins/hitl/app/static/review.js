@@ -14,6 +14,7 @@ class Review {
     this.seen = 0;
     this.least = 0;
     this.seenAtStart = Number(data.seen);
+    this.knowsDecisions = this.seenAtStart === 0;
     this.isChoice = data.kind === "choice";
     this.allowPartial = data.partial === "yes";
     this.address = (what, parameters = {}) => {
@@ -157,6 +158,7 @@ class Review {
   take(progress) {
     if (this.forms && progress.seen !== this.seenAtStart) this.items.expire();
     const before = this.decided;
+    this.knowsDecisions = true;
     this.seen = this.least = progress.seen;
     this.decided = new Map(Object.entries(progress.decided).map(([number, text]) => [Number(number), text]));
     for (const [number, text] of before) {
@@ -406,6 +408,7 @@ class Review {
   }
 
   remember(before) {
+    if (!this.knowsDecisions) return; // Undo would clear a saved decision instead of restoring it.
     this.undoStack.push({ number: this.number, before });
     if (this.undoStack.length > 500) this.undoStack.shift();
   }
