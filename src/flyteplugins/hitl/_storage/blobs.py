@@ -15,7 +15,7 @@ from obstore.exceptions import GenericError
 from .._core.concurrency import Slots, in_daemon_thread, in_thread, with_timeout
 from ..errors import DamagedRecord
 from .folders import LocalFolder
-from .objects import ERRORS, REPLY_SECONDS, put_bytes
+from .objects import CALL_SECONDS, ERRORS, REPLY_SECONDS, put_bytes
 from .store import Store
 
 CHUNK_BYTES = 256 * 1024
@@ -120,12 +120,14 @@ class LargeObjects:
 
     async def read(self, path: str, limit: int) -> bytes:
         """Reads an object of at most `limit` bytes."""
+        # Give up early on a request that hangs, but only once, because a gateway may read the whole object first.
+        timeouts = iter([REPLY_SECONDS])
 
         async def read() -> bytes:
             try:
                 reply = obstore.get_async(self._backend.store_for(limit), path)
-                found = await (reply if self._backend.folder else with_timeout(REPLY_SECONDS, reply))
-            except asyncio.TimeoutError:  # The client for large objects would wait too long for a retry.
+                found = await with_timeout(next(timeouts, CALL_SECONDS), reply)
+            except asyncio.TimeoutError:
                 raise GenericError("Its server did not answer in time.") from None
             except FileNotFoundError as error:
                 raise await self._missing_error(path, error) from None
