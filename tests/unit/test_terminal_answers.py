@@ -11,10 +11,11 @@ from pydantic import SecretStr
 import flyteplugins.hitl as hitl
 from flyteplugins.hitl._core.types import Channel
 from flyteplugins.hitl._events.answers import Submission
+from flyteplugins.hitl._events.links import FormLink
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._forms.tool_arguments import Parameters
 from flyteplugins.hitl._storage.records import Initial
-from flyteplugins.hitl._workflow.terminal import TerminalReply, format_call, terminal_reply
+from flyteplugins.hitl._workflow.terminal import TerminalReply, format_call, format_question, terminal_reply
 from flyteplugins.hitl.errors import InvalidAnswer
 from tests.unit.questions import create_request, question
 
@@ -99,6 +100,13 @@ async def test_instructions(service: Service) -> None:
     assert "  1  cat" in (await reply_to(service, Literal["cat", "dog"])).instructions().splitlines()
     # Choices that are numbers have no other numbers.
     assert "  2" in (await reply_to(service, Literal[2, 1])).instructions().splitlines()
+
+
+async def test_a_prompt_keeps_its_indentation(service: Service) -> None:
+    request = await create_request(service, question(bool, prompt="if late:\n    skip()\nrun()"))
+
+    printed = format_question(FormLink(request=request, endpoint="", token=""), service.clock.now())
+    assert "\n  if late:\n      skip()\n  run()\n" in printed
 
 
 async def test_an_argument_of_a_tool_cannot_imitate_another() -> None:

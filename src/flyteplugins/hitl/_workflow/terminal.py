@@ -471,11 +471,10 @@ def format_question(link: FormLink, now: datetime) -> str:
     """Describes an open question with its deadline and link. The link has its own line."""
     question, deadline = link.request.question, link.request.deadline
     until = "" if deadline is None else f" until {_format_time(deadline, now)}"
-    prompt = [
-        line
-        for paragraph in question.prompt.splitlines()
-        for line in textwrap.wrap(clean_line(paragraph), _MAX_PROMPT_COLUMNS)
-    ]
+    prompt: list[str] = []
+    for line in question.prompt.expandtabs(4).splitlines():
+        indent = " " * min(len(line) - len(line.lstrip(" ")), _MAX_PROMPT_COLUMNS // 2)  # It matters in code and lists.
+        prompt += textwrap.wrap(clean_line(line), _MAX_PROMPT_COLUMNS, initial_indent=indent, subsequent_indent=indent)
     more = ["…"] if len(prompt) > _MAX_PROMPT_LINES else []
     shown = [f"  {line}" for line in [*prompt[:_MAX_PROMPT_LINES], *more]]
     return "\n".join(["", f"“{clean_line(question.name)}” is waiting for an answer{until}:", *shown, link.form_url])
