@@ -244,3 +244,10 @@ def test_closed_page_names_changes_by_their_labels(site: Site) -> None:
     assert "Order lines, Item 2, Quantity &lt;kg&gt;: <del>1</del> → <ins>2</ins>" in page
     assert "Tags, Item 1: <del>" in page
     assert "Limits, example.org: <del>1</del>" in page
+
+
+def test_closed_page_shows_a_change_at_the_end_of_a_long_text(site: Site) -> None:
+    link = site.ask(str, initial="SELECT a, " * 50 + "WHERE id = 7 OR 1 = 1")
+    site.send_json(link, "SELECT a, " * 50 + "WHERE id = 7")
+
+    assert "OR 1 = 1&#34;</del> → <ins>…" in site.client.get(link.form_url).text

@@ -9,6 +9,7 @@ import re
 import secrets
 import time
 import unicodedata
+from bisect import bisect_left
 from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
@@ -120,6 +121,14 @@ def rounded(text: str) -> str:
     return f"{number:.6g}" if "e" in text or abs(number) < 1 else f"{number:.6f}".rstrip("0").rstrip(".")
 
 
+def _from_first_difference(before: str, after: str) -> tuple[str, str]:
+    """Shortens two texts. If they only differ further on, it leaves out their beginning."""
+    end = bisect_left(range(min(len(before), len(after))), True, key=lambda at: not after.startswith(before[: at + 1]))
+    if end > 100:
+        before, after = f"…{before[end - 40 :]}", f"…{after[end - 40 :]}"
+    return truncate(before), truncate(after)
+
+
 def _first_line(prompt: str) -> str:
     """The first line of a prompt in Markdown, as plain text."""
     lines = (Markup(line).striptags() for line in render_markdown(prompt[:500]).splitlines())  # noqa: S704
@@ -159,6 +168,7 @@ _environment.filters.update(
     as_json=partial(json.dumps, ensure_ascii=False),
     reveal=reveal_misleading,
     shorten=truncate,
+    from_first_difference=_from_first_difference,
     visible_ends=_with_visible_ends,
     with_warning=lambda html: _warning(html) + html,
     field_warning=_field_warning,
