@@ -491,6 +491,64 @@ def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page
     watched.faults.clear()  # The browser logs each 503.
 
 
+def test_apply_only_copies_saved_values_and_names_them(app: LocalApp, page: Page) -> None:
+    request = app.review(["same"] * 3, Invoice, initial=INVOICES[:3])
+    save_decisions(app, request, {0: {"customer": "Acme", "total": 5}})
+    page.goto(f"{app.link(request).url}&item=3")
+    ready(page)
+    page.get_by_label("Total").fill("3")  # A draft, which must not be replaced.
+    page.get_by_role("button", name=re.compile("^1 same")).click()
+    heading(page, 1, 3)
+    page.get_by_label("Total").fill("7")
+    page.get_by_role("button", name="Apply to similar").click()
+    expect(page.locator("#live")).to_contain_text("Save this item first")
+
+    page.get_by_label("Total").fill("5.0")
+    page.get_by_role("button", name="Apply to similar").click()
+    expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"to 1 more item.*All fields are copied.*Acme · 5"))
+    confirm(page, "Apply")
+    heading(page, 3, 3)
+    all_kept(page)
+    expect(page.get_by_role("button", name=re.compile("^2 same Acme"))).to_be_visible()
+
+
+def test_undo_restores_a_decision_that_was_saved_while_someone_typed(
+    app: LocalApp, page: Page, watched: Watched
+) -> None:
+    request = app.review(texts(2), int, initial=[0, 0])
+    app.open(page, request)
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    field = page.locator("#review-form input[name=value]")
+    field.fill("5")
+    field.press("Enter")
+    heading(page, 2, 2)
+    page.goto(f"{app.link(request).url}&item=1")
+    expect(page.locator(".review-saved")).to_contain_text("Offline")
+    field.fill("7")
+    page.unroute("**/review/progress")
+    all_kept(page)
+    field.press("Enter")
+    heading(page, 2, 2)
+
+    page.get_by_role("button", name="Undo").click()
+
+    heading(page, 1, 2)
+    assert app.decisions(request) == {0: 5}
+    watched.faults.clear()  # The browser logs each 503.
+
+
+def test_the_next_item_scrolls_into_view(app: LocalApp, page: Page) -> None:
+    page.set_viewport_size({"width": 375, "height": 400})
+    app.open(page, app.review(["Long\n" * 30] * 2, Invoice, initial=INVOICES[:2]))
+    ready(page)
+
+    page.get_by_role("button", name="Save and continue").click()
+
+    heading(page, 2, 2)
+    expect(page.locator("#review-heading")).to_be_in_viewport()
+
+
 def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(2))
     save_decisions(app, request, {0: False})

@@ -91,9 +91,11 @@ class ReviewForms {
     this.left.set(this.number, { form: this.form, saved: entries, isSent: true });
   }
 
-  kept(number) {
+  // A form with unsaved entries isn't replaced, so it needs the saved `entries` for Undo.
+  kept(number, entries) {
     const left = this.left.get(number);
-    if (left && isTypedIn(left.form, left.saved)) left.isSent = false;
+    if (number === this.number && entries && this.isTyped(number)) this.saved = entries;
+    if (left && isTypedIn(left.form, left.saved)) Object.assign(left, { isSent: false, saved: entries ?? left.saved });
     else this.left.delete(number);
   }
 

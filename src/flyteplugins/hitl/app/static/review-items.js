@@ -15,6 +15,7 @@ class ReviewItems extends Map {
     this.count = count;
     this.addressOf = addressOf;
     this.changed = changed;
+    this.titles = new Map(); // They stay when their items are dropped.
     this.starts = [];
     this.fetching = null;
     // An item's form contains its decision. So each change starts a new version, and older forms are loaded again.
@@ -57,7 +58,10 @@ class ReviewItems extends Map {
     const { version } = this;
     const reply = await readFresh(this.addressOf({ start, count: ITEMS_AT_ONCE }));
     if (!reply.ok) throw new Error(String(reply.status));
-    for (const item of (await reply.json()).items) this.set(item.number, { ...item, version });
+    for (const item of (await reply.json()).items) {
+      this.set(item.number, { ...item, version });
+      this.titles.set(item.number, item.title);
+    }
     this.starts = [...this.starts.filter((each) => each !== start), start];
     while (this.starts.length > MAX_BATCHES) {
       const oldest = this.starts.shift();

@@ -201,8 +201,11 @@ class Review {
       }
       if (this.wanted !== number) return;
     }
+    const hasMoved = number !== this.number;
     this.number = number;
     this.draw(true);
+    // All forms look alike, so people could save the next item without seeing it.
+    if (hasMoved && this.forms && this.body.getBoundingClientRect().top < 0) document.getElementById("review-heading").scrollIntoView();
     this.updateForm();
     this.list.show(number);
     this.items.fetchAhead(number);
@@ -427,18 +430,20 @@ class Review {
     if (this.isMoving) return undefined;
     const number = this.number;
     if (!this.decided.has(number)) return announce("Decide on this item first.");
+    if (this.forms?.isTyped(number)) return showNotice("Save this item first, and then apply it to similar items.");
     // Load the decisions first. Otherwise, saved ones could look undecided, and be replaced.
     const search = this.refresh().then(() => (this.isAway ? null : this.similarTo(number))).catch(() => null);
     if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you moved on during the search.");
     const alike = await search;
     if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
     if (!this.decided.has(number)) return showNotice("Someone else has cleared this decision.");
-    const rest = alike.filter((each) => each !== number && !this.decided.has(each));
-    if (!rest.length) return announce("There are no similar undecided items.");
+    const rest = alike.filter((each) => each !== number && !this.decided.has(each) && !this.forms?.isTyped(each));
+    if (!rest.length) return showNotice("There are no similar undecided items.");
     const entries = this.isChoice ? this.decision : [...this.decision, ["copied", ""]];
     const words = this.isChoice ? `“${this.labelOf(this.decided.get(number))}”` : "this decision";
     const more = rest.length === 1 ? "1 more item" : `${rest.length.toLocaleString("en")} more items`;
-    if (!(await askFirst(`Apply ${words} to ${more} like this one?`, "Apply"))) return undefined;
+    const fields = this.isChoice ? "" : ` All fields are copied, not just those that you changed: ${summaryOf(entries)}`;
+    if (!(await askFirst(`Apply ${words} to ${more} like this one?${fields}`, "Apply"))) return undefined;
     this.remember(rest.map((each) => [each, null]));
     this.put(rest.map((each) => [each, entries]));
     for (const each of rest) if (!this.isChoice) this.items.forget(each);
@@ -453,11 +458,12 @@ class Review {
 
   async kept(progress, { changes, mayBeSaved }) {
     if (this.forms) {
-      for (const [number] of changes) {
-        this.forms.kept(number);
+      const { pending } = this.queue;
+      for (const [number, entries] of changes) {
+        this.forms.kept(number, pending.has(number) ? null : entries);
         this.items.forget(number);
       }
-      this.forms.warnIfOutdated(this.queue.pending.get(this.number));
+      this.forms.warnIfOutdated(pending.get(this.number));
       setTimeout(() => this.updateForm()); // Later, because the page usually goes on to another item.
     }
     this.ownEntries += 1;
@@ -536,7 +542,7 @@ class Review {
   }
 
   row(number) {
-    const title = this.items.get(number)?.title ?? "";
+    const title = this.items.titles.get(number) ?? "";
     const text = this.decided.get(number);
     if (this.forms?.isTyped(number) || this.rejected.has(number)) return { title, mark: "not saved", isDecided: false };
     if (text === undefined) return { title, mark: "undecided", isDecided: false };
