@@ -114,6 +114,16 @@ def test_a_wrapped_line_does_not_look_like_a_new_one(show_as: Any, app: LocalApp
     assert len(pictures) == 2
 
 
+def test_whitespace_cannot_make_a_text_costly_to_lay_out(app: LocalApp, page: Page) -> None:
+    text = "\t" * 5_000 + "\t\n" * 10_000
+    app.open(page, ask(app, shown.Text(text)))
+    box = page.locator("pre")
+
+    assert box.text_content() == text
+    assert box.locator("span").count() < 2_500
+    assert box.locator("span").first.evaluate("line => line.offsetHeight") < 50  # The tabs take up no rows.
+
+
 def test_a_click_on_a_heading_sorts_the_table(app: LocalApp, page: Page) -> None:
     app.open(page, ask(app, SALES))
     assert cells(page, 1) == ["Ada", "grace", "Émile", "–", "Bob 10", "Bob 9"]

@@ -321,7 +321,7 @@ def test_a_tool_call_is_only_approved_where_all_of_it_is_shown(tmp_path: Path) -
     def amounts(lines: list[str]) -> list[str]:
         """What looks like an argument, or could once a terminal has wrapped the line."""
         found = [line for line in lines if "Amount: " in line and "(" not in line]
-        return [line.split()[-1] for line in found if ">" not in line or len(line) > 100]
+        return [line.split()[-1] for line in found if not {">", "↳"} & set(line) or len(line) > 100]
 
     with terminal_script(tmp_path / "tools.py", home=tmp_path, columns=100) as script:
         script.wait_for_text(INVITATION)

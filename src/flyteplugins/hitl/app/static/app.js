@@ -461,14 +461,20 @@ function addScrollHints() {
   }
 }
 
+const MAX_MARKED_LINES = 2000; // Each takes about 7 kB. Further lines don't wrap.
+
 // In a script, a line break ends a comment. So a line that only wraps must not look like two lines.
 function showAsLines(element, text) {
   if (!element.children.length) element.replaceChildren();
   const unused = [...element.children].reverse();
   // Elements are slow to lay out, so unchanged lines keep theirs, and lines that are too short to wrap share one.
-  for (const [part, short] of text.matchAll(/((?:[ -~]{0,12}\r?\n)+)|[^\n]+\n?/g)) {
+  let count = 0;
+  for (const { 0: part, 1: short, index } of text.matchAll(/((?:[ -~]{0,12}\r?\n)+)|[^\n]+\n?/g)) {
     const span = unused.pop() ?? element.appendChild(document.createElement("span"));
-    if (span.textContent !== part) Object.assign(span, { className: short ? "" : "line", textContent: part });
+    const isRest = ++count > MAX_MARKED_LINES;
+    const textContent = isRest ? text.slice(index) : part;
+    if (span.textContent !== textContent) Object.assign(span, { className: isRest ? "unwrapped" : short ? "" : "line", textContent });
+    if (isRest) break;
   }
   for (const span of unused) span.remove();
 }
