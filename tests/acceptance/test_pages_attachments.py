@@ -122,6 +122,7 @@ def test_whitespace_cannot_make_a_text_costly_to_lay_out(app: LocalApp, page: Pa
     assert box.text_content() == text
     assert box.locator("span").count() < 2_500
     assert box.locator("span").first.evaluate("line => line.offsetHeight") < 50  # The tabs take up no rows.
+    expect(page.get_by_text("too long to mark all wrapped lines")).to_be_visible()
 
 
 def test_a_click_on_a_heading_sorts_the_table(app: LocalApp, page: Page) -> None:

@@ -491,7 +491,7 @@ def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page
     watched.faults.clear()  # The browser logs each 503.
 
 
-def test_apply_only_copies_saved_values_and_names_them(app: LocalApp, page: Page) -> None:
+def test_apply_only_copies_saved_values_and_keeps_drafts(app: LocalApp, page: Page) -> None:
     request = app.review(["same"] * 3, Invoice, initial=INVOICES[:3])
     save_decisions(app, request, {0: {"customer": "Acme", "total": 5}})
     page.goto(f"{app.link(request).url}&item=3")
@@ -505,8 +505,9 @@ def test_apply_only_copies_saved_values_and_names_them(app: LocalApp, page: Page
 
     page.get_by_label("Total").fill("5.0")
     page.get_by_role("button", name="Apply to similar").click()
-    expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"to 1 more item.*All fields are copied.*Acme · 5"))
+    expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"to 1 more item.*All fields are copied"))
     confirm(page, "Apply")
+    expect(page.locator("#live")).to_be_hidden()
     heading(page, 3, 3)
     all_kept(page)
     expect(page.get_by_role("button", name=re.compile("^2 same Acme"))).to_be_visible()

@@ -121,7 +121,7 @@ class LargeObjects:
     async def read(self, path: str, limit: int) -> bytes:
         """Reads an object of at most `limit` bytes."""
         # Give up early on a request that hangs, but only once, because a gateway may read the whole object first.
-        timeouts = iter([REPLY_SECONDS])
+        timeouts = iter([] if self._backend.folder else [REPLY_SECONDS])
 
         async def read() -> bytes:
             try:

@@ -473,7 +473,7 @@ def format_question(link: FormLink, now: datetime) -> str:
     until = "" if deadline is None else f" until {_format_time(deadline, now)}"
     prompt: list[str] = []
     for line in question.prompt.expandtabs(4).splitlines():
-        indent = " " * min(len(line) - len(line.lstrip(" ")), _MAX_PROMPT_COLUMNS // 2)  # It matters in code and lists.
+        indent = " " * min(len(line) - len(line.lstrip(" ")), _MAX_PROMPT_COLUMNS // 2)  # For code and lists.
         prompt += textwrap.wrap(clean_line(line), _MAX_PROMPT_COLUMNS, initial_indent=indent, subsequent_indent=indent)
     more = ["…"] if len(prompt) > _MAX_PROMPT_LINES else []
     shown = [f"  {line}" for line in [*prompt[:_MAX_PROMPT_LINES], *more]]

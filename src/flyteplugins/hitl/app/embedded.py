@@ -112,8 +112,8 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
     """Opens a link in the browser, and returns whether that worked.
 
     Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
-    If they flood that address, this warns and waits for the browser without a time limit. With one, they could delay
-    its connection until the port is free, and take it.
+    If they flood that address, this warns and waits for the browser indefinitely. With a time limit, they could
+    delay its connection until the port is free, and take it.
 
     Args:
         keep_port: On Linux, keeps the address's port until the call is canceled. The tab has that address until the app

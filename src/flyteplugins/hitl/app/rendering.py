@@ -122,7 +122,8 @@ def rounded(text: str) -> str:
 
 
 def _from_first_difference(before: str, after: str) -> tuple[str, str]:
-    """Shortens two texts. If they only differ further on, it leaves out their beginning."""
+    """Shortens two texts, skipping a long common prefix."""
+    # `os.path.commonprefix` is too slow for megabytes.
     end = bisect_left(range(min(len(before), len(after))), True, key=lambda at: not after.startswith(before[: at + 1]))
     if end > 100:
         before, after = f"…{before[end - 40 :]}", f"…{after[end - 40 :]}"

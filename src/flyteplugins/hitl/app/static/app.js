@@ -461,7 +461,7 @@ function addScrollHints() {
   }
 }
 
-const MAX_MARKED_LINES = 2000; // Each takes about 7 kB. Further lines don't wrap.
+const MAX_MARKED_LINES = 2000; // Each takes about 7 kB.
 
 // In a script, a line break ends a comment. So a line that only wraps must not look like two lines.
 function showAsLines(element, text) {
@@ -473,10 +473,15 @@ function showAsLines(element, text) {
     const span = unused.pop() ?? element.appendChild(document.createElement("span"));
     const isRest = ++count > MAX_MARKED_LINES;
     const textContent = isRest ? text.slice(index) : part;
-    if (span.textContent !== textContent) Object.assign(span, { className: isRest ? "unwrapped" : short ? "" : "line", textContent });
+    if (span.textContent !== textContent) Object.assign(span, { className: isRest || short ? "" : "line", textContent });
     if (isRest) break;
   }
   for (const span of unused) span.remove();
+  const box = element.closest("pre, .argument");
+  if (count > MAX_MARKED_LINES && !box.previousElementSibling?.matches(".unmarked")) {
+    const textContent = "The text below is too long to mark all wrapped lines, so one line may look like two.";
+    box.before(Object.assign(document.createElement("p"), { className: "notice notice-info unmarked", textContent }));
+  }
 }
 
 showTimesInTheReadersZone();

@@ -73,8 +73,7 @@ class ReviewForms {
   warnIfOutdated(pending) {
     this.form.querySelector(".review-outdated")?.remove();
     if (pending === undefined || !this.saved) return;
-    const entries = pending?.filter(([name]) => name !== "copied");
-    if (JSON.stringify(entries) === JSON.stringify(this.saved)) return;
+    if (areSame(pending, this.saved)) return;
     const textContent = "The form doesn’t show your latest change, because it isn’t saved yet.";
     this.form.querySelector(".review-state").after(Object.assign(document.createElement("p"), { className: "notice notice-info review-outdated", textContent }));
   }
@@ -128,7 +127,13 @@ function entriesOf(form) {
 }
 
 function isTypedIn(form, saved) {
-  return JSON.stringify(entriesOf(form)) !== JSON.stringify(saved);
+  return !areSame(entriesOf(form), saved);
+}
+
+// Ignores the entry that marks a copy of another item's decision.
+function areSame(one, other) {
+  const spell = (entries) => JSON.stringify(entries?.filter(([name]) => name !== "copied"));
+  return spell(one) === spell(other);
 }
 
 // Shows validation errors in a form.

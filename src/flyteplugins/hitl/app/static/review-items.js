@@ -15,7 +15,7 @@ class ReviewItems extends Map {
     this.count = count;
     this.addressOf = addressOf;
     this.changed = changed;
-    this.titles = new Map(); // They stay when their items are dropped.
+    this.titles = new Map(); // Titles stay cached after their items are dropped.
     this.starts = [];
     this.fetching = null;
     // An item's form contains its decision. So each change starts a new version, and older forms are loaded again.

@@ -3,6 +3,8 @@
 
 const REFRESH_EVERY_MS = 4000;
 const AWAY = "The app can’t be reached. You can continue: your decisions stay on this device until the app is back.";
+const SAVE_FIRST = "Save this item first, and then apply it to similar items.";
+const NOTHING_SIMILAR = "There are no similar items that are undecided and unchanged.";
 const NOT_SUBMITTED = "The review wasn’t submitted, because the app couldn’t be reached. Nothing is lost. Submit it again.";
 
 class Review {
@@ -180,6 +182,7 @@ class Review {
   }
 
   note(number, entries) {
+    if ([SAVE_FIRST, NOTHING_SIMILAR].includes(document.getElementById("live").textContent)) hideNotice();
     if (this.rejected.delete(number) && !this.rejected.size) hideNotice();
     this.changedByOthers.delete(number);
     if (!this.isChoice) this.withOwnSummary.add(number); // The app words it differently.
@@ -430,7 +433,7 @@ class Review {
     if (this.isMoving) return undefined;
     const number = this.number;
     if (!this.decided.has(number)) return announce("Decide on this item first.");
-    if (this.forms?.isTyped(number)) return showNotice("Save this item first, and then apply it to similar items.");
+    if (this.forms?.isTyped(number)) return showNotice(SAVE_FIRST);
     // Load the decisions first. Otherwise, saved ones could look undecided, and be replaced.
     const search = this.refresh().then(() => (this.isAway ? null : this.similarTo(number))).catch(() => null);
     if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you moved on during the search.");
@@ -438,11 +441,11 @@ class Review {
     if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
     if (!this.decided.has(number)) return showNotice("Someone else has cleared this decision.");
     const rest = alike.filter((each) => each !== number && !this.decided.has(each) && !this.forms?.isTyped(each));
-    if (!rest.length) return showNotice("There are no similar undecided items.");
+    if (!rest.length) return showNotice(NOTHING_SIMILAR);
     const entries = this.isChoice ? this.decision : [...this.decision, ["copied", ""]];
     const words = this.isChoice ? `“${this.labelOf(this.decided.get(number))}”` : "this decision";
     const more = rest.length === 1 ? "1 more item" : `${rest.length.toLocaleString("en")} more items`;
-    const fields = this.isChoice ? "" : ` All fields are copied, not just those that you changed: ${summaryOf(entries)}`;
+    const fields = this.isChoice ? "" : " All fields are copied, not just the ones you changed.";
     if (!(await askFirst(`Apply ${words} to ${more} like this one?${fields}`, "Apply"))) return undefined;
     this.remember(rest.map((each) => [each, null]));
     this.put(rest.map((each) => [each, entries]));
