@@ -550,6 +550,25 @@ def test_the_next_item_scrolls_into_view(app: LocalApp, page: Page) -> None:
     expect(page.locator("#review-heading")).to_be_in_viewport()
 
 
+def test_a_decision_from_before_a_reload_is_shown_even_if_polls_fail(
+    app: LocalApp, page: Page, watched: Watched
+) -> None:
+    request = app.review(texts(2))
+    app.open(page, request)
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    page.keyboard.press("n")
+    expect(page.locator(".review-saved")).to_contain_text("Offline")
+    page.route("**/progress?*", lambda route: route.fulfill(status=503))
+    page.reload()
+    page.unroute("**/review/progress")
+
+    all_kept(page)
+    expect(page.locator("#review-decided")).to_have_text("1")
+    page.unroute("**/progress?*")
+    watched.faults.clear()  # The browser logs each 503.
+
+
 def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(2))
     save_decisions(app, request, {0: False})

@@ -58,6 +58,7 @@ class Review {
     for (const id of ["review-tools", "review-side"]) document.getElementById(id).hidden = false;
     document.body.classList.add("review-live");
     this.listen();
+    for (const [number, entries] of this.queue.pending) this.note(number, entries);
     this.relist();
     await this.refresh();
     this.queue.flush();
@@ -473,7 +474,7 @@ class Review {
     this.least = Math.max(this.least, progress.seen || 0);
     // If the app had this batch already, someone may have corrected it since. So load all decisions.
     if (mayBeSaved) this.seen = 0;
-    if (progress.seen === this.seen + 1) this.seen = progress.seen;
+    if (!mayBeSaved && progress.seen === this.seen + 1) this.seen = progress.seen;
     else await this.refresh();
   }
 
