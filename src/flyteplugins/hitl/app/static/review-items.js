@@ -16,7 +16,7 @@ class ReviewItems extends Map {
     this.addressOf = addressOf;
     this.changed = changed;
     this.titles = new Map(); // Titles stay cached after their items are dropped.
-    this.starts = [];
+    this.batches = [];
     this.fetching = null;
     // An item's form contains its decision. So each change starts a new version, and older forms are loaded again.
     this.version = 0;
@@ -58,15 +58,15 @@ class ReviewItems extends Map {
     const { version } = this;
     const reply = await readFresh(this.addressOf({ start, count: ITEMS_AT_ONCE }));
     if (!reply.ok) throw new Error(String(reply.status));
-    for (const item of (await reply.json()).items) {
-      this.set(item.number, { ...item, version });
+    const batch = (await reply.json()).items.map((item) => ({ ...item, version }));
+    for (const item of batch) {
+      this.set(item.number, item);
       this.titles.set(item.number, item.title);
     }
-    this.starts = [...this.starts.filter((each) => each !== start), start];
-    while (this.starts.length > MAX_BATCHES) {
-      const oldest = this.starts.shift();
-      for (let each = oldest; each < oldest + ITEMS_AT_ONCE; each += 1) this.delete(each);
-    }
+    // Batches overlap, so an item may belong to a newer one by now.
+    const isInUse = (item) => this.get(item.number) === item;
+    this.batches = [...this.batches.filter((each) => each.some(isInUse)), batch];
+    if (this.batches.length > MAX_BATCHES) for (const item of this.batches.shift().filter(isInUse)) this.delete(item.number);
     this.changed();
   }
 }

@@ -196,9 +196,9 @@ class Review {
     if (number !== this.wanted) this.actions += 1;
     this.wanted = number;
     if (!this.items.has(number)) {
-      try {
-        await this.items.ensure(number);
-      } catch {
+      await this.items.ensure(number).catch(() => {});
+      // Without the item, the page would keep showing the old form, and save it as this item's decision.
+      if (!this.items.has(number)) {
         if (this.wanted === number) this.wanted = this.number;
         showNotice(`${prefix}Item ${number + 1} can’t be shown right now.`);
         return;
