@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 import httpx
 import pytest
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, Page, Route, expect
 from pydantic import BaseModel
 
 from tests.support.browser import (
@@ -567,6 +567,47 @@ def test_a_decision_from_before_a_reload_is_shown_even_if_polls_fail(
     expect(page.locator("#review-decided")).to_have_text("1")
     page.unroute("**/progress?*")
     watched.faults.clear()  # The browser logs each 503.
+
+
+def test_each_of_many_long_items_shows_its_own_form(app: LocalApp, page: Page) -> None:
+    """Each reply has room for only one or two of them, so the page has to drop old ones."""
+    request = app.review(
+        texts(32), str, initial=[f"{number} {'<' * 30_000}" for number in range(32)], max_characters=40_000
+    )
+    app.open(page, request)
+    ready(page)
+
+    for number in range(1, 32):
+        page.get_by_role("button", name="Next", exact=True).click()
+        heading(page, number + 1, 32)
+        expect(page.locator("#review-form textarea")).to_have_value(re.compile(f"^{number} "))
+
+
+def test_decisions_from_an_outage_are_saved_even_if_they_exceed_one_request(
+    app: LocalApp, page: Page, watched: Watched
+) -> None:
+    request = app.review(
+        texts(4), str, initial=[f"{number} {'a' * 40_000}" for number in range(4)], max_characters=50_000
+    )
+    app.open(page, request)
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    for number in range(1, 5):
+        heading(page, number, 4)
+        page.locator("#review-form textarea").fill(f"{number} {'b' * 40_000}")
+        page.get_by_role("button", name="Save and continue").click()
+    expect(page.locator(".review-saved")).to_have_text("Offline: 4 on this device")
+
+    def limit_size(route: Route) -> None:
+        """Like a proxy with a low limit."""
+        route.fulfill(status=413) if len(route.request.post_data or "") > 100_000 else route.continue_()
+
+    page.route("**/review/progress", limit_size)
+    page.reload()
+
+    all_kept(page)
+    assert sorted(app.decisions(request)) == [0, 1, 2, 3]
+    watched.faults.clear()  # The browser logs each error.
 
 
 def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:

@@ -3,6 +3,7 @@
 
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
+const LARGE_BATCH_CHARACTERS = 100_000; // More than one decision for all items.
 
 class ReviewQueue {
   // `on` has callbacks for the results: `kept`, `refused`, `closed`, and `state` with the number of unsaved decisions
@@ -99,12 +100,24 @@ class ReviewQueue {
       const batch = this.sending;
       this.sending = null;
       if (reply.ok) await this.on.kept(result, batch);
+      else if (reply.status === 413 && this.canSplit(batch)) this.split(batch);
       else this.retryRest(result, batch);
       this.forget(batch);
       this.store();
       this.report();
     }
     return undefined;
+  }
+
+  canSplit(batch) {
+    return batch.changes.length > 1 && this.message(batch).body.length > LARGE_BATCH_CHARACTERS;
+  }
+
+  // After a long outage, the waiting decisions may not fit into one request.
+  split({ key, changes }) {
+    const middle = Math.floor(changes.length / 2);
+    const base = key.replace("-", "_"); // `retryRest` replaces what follows a hyphen.
+    this.left.unshift({ key: `${base}a`, changes: changes.slice(0, middle) }, { key: `${base}b`, changes: changes.slice(middle) });
   }
 
   // Sends the rest of a batch again without the items that the app has rejected.
