@@ -5,11 +5,13 @@ from __future__ import annotations
 import uuid
 from decimal import Decimal
 from pathlib import Path
+from typing import Any
 
 import httpx
 import pytest
 from pydantic import BaseModel, Field, SecretStr
 
+from flyteplugins.hitl.errors import InvalidParameter
 from tests.support.pages import form_pairs, parse_page, parse_problem
 from tests.support.proxies import Fault, matching
 from tests.support.shapes import Invoice, Item, Login
@@ -251,3 +253,15 @@ def test_closed_page_shows_a_change_at_the_end_of_a_long_text(site: Site) -> Non
     site.send_json(link, "SELECT a, " * 50 + "WHERE id = 7")
 
     assert "OR 1 = 1&#34;</del> → <ins>…" in site.client.get(link.form_url).text
+
+
+@pytest.mark.parametrize(
+    ("data_type", "initial", "expected"),
+    [(list[str], ["~" * 1000] * 1500, "would send"), (list[int | str], [1] * 2600, "limit for a form")],
+    ids=["escaped", "hidden fields"],
+)
+def test_a_form_that_a_browser_could_not_send_back_is_an_error(
+    site: Site, data_type: Any, initial: Any, expected: str
+) -> None:
+    with pytest.raises(InvalidParameter, match=expected):
+        site.ask(data_type, initial=initial)

@@ -534,10 +534,16 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
     _validate_paths(form, value)
     _check_control_characters(entries)
     try:
-        form.field(entries)
+        shown = form.field(entries)
     except BodyTooLarge:
         raise InvalidValue("It has too many fields and choices for one page.") from None
-    size = len(urlencode([(name, text.replace("\n", "\r\n")) for name, text in entries])) + _OTHER_BYTES
+    # Browsers also send empty fields, such as those of the variants that aren't chosen.
+    filled = {name for name, _ in entries}
+    empty = [(each.name, each.text) for each in shown.walk() if not (each.members or each.rows or each.name in filled)]
+    if count + len(empty) > MAX_FORM_FIELDS:
+        raise InvalidValue(f"It needs {count + len(empty):,} fields. The limit for a form is {MAX_FORM_FIELDS:,}.")
+    body = urlencode([(name, text.replace("\n", "\r\n")) for name, text in (*entries, *empty)])
+    size = len(body.replace("~", "%7E")) + _OTHER_BYTES  # Unlike Python, browsers escape a tilde.
     if size > max_bytes:
         raise InvalidValue(
             f"The form would send {size:,} bytes. The limit is {max_bytes:,} (FLYTE_HITL_MAX_BODY_BYTES)."
