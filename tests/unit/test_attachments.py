@@ -57,6 +57,10 @@ def test_half_of_a_surrogate_pair_is_escaped(thing: Any) -> None:
     assert rb"a\udcff" in file_content(draft(thing))
 
 
+def test_a_string_keeps_its_byte_order_mark_so_that_the_page_warns_about_it() -> None:
+    assert draft(show.Text("\ufeff# a")).preview == "\ufeff# a".encode()
+
+
 class TestStoring:
     pytestmark = pytest.mark.asyncio
 
