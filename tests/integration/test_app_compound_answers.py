@@ -265,3 +265,7 @@ def test_a_form_that_a_browser_could_not_send_back_is_an_error(
 ) -> None:
     with pytest.raises(InvalidParameter, match=expected):
         site.ask(data_type, initial=initial)
+
+
+def test_radio_buttons_that_are_not_chosen_do_not_count_as_fields(site: Site) -> None:
+    assert site.ask(list[int | bool], initial=[1] * 2600).request_id

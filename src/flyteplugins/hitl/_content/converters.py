@@ -87,7 +87,7 @@ def text(shown: Text | Markdown, workspace: Workspace) -> Draft:
     if len(preview) > limit:
         preview = _whole_lines(preview[:limit])
         details["shown_bytes"] = len(preview)
-    # Invalid UTF-8 is only replaced in the preview. A byte order mark is normal in a file, but suspect in an answer.
+    # Invalid UTF-8 is only replaced in the preview. A byte order mark is normal in a file, but not in a string.
     content = preview.decode("utf-8" if isinstance(shown.text, str) and kind == "text" else "utf-8-sig", "replace")
     return Draft(
         kind=kind,

@@ -537,9 +537,10 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
         shown = form.field(entries)
     except BodyTooLarge:
         raise InvalidValue("It has too many fields and choices for one page.") from None
-    # Browsers also send empty fields, such as those of the variants that aren't chosen.
+    # Browsers also send empty text fields, such as those of the variants that aren't chosen. This is an estimate.
     filled = {name for name, _ in entries}
-    empty = [(each.name, each.text) for each in shown.walk() if not (each.members or each.rows or each.name in filled)]
+    inputs = (each for each in shown.walk() if not (each.members or each.rows or each.choices))
+    empty = [(each.name, each.text) for each in inputs if each.name not in filled]
     if count + len(empty) > MAX_FORM_FIELDS:
         raise InvalidValue(f"It needs {count + len(empty):,} fields. The limit for a form is {MAX_FORM_FIELDS:,}.")
     body = urlencode([(name, text.replace("\n", "\r\n")) for name, text in (*entries, *empty)])

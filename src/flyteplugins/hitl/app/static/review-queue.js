@@ -3,7 +3,6 @@
 
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
-const LARGE_BATCH_CHARACTERS = 100_000; // More than one decision for all items.
 
 class ReviewQueue {
   // `on` has callbacks for the results: `kept`, `refused`, `closed`, and `state` with the number of unsaved decisions
@@ -110,14 +109,17 @@ class ReviewQueue {
   }
 
   canSplit(batch) {
-    return batch.changes.length > 1 && this.message(batch).body.length > LARGE_BATCH_CHARACTERS;
+    return JSON.parse(this.message(batch).body).decisions.length > 1;
   }
 
   // After a long outage, the waiting decisions may not fit into one request.
-  split({ key, changes }) {
+  split({ key, changes, mayBeSaved }) {
     const middle = Math.floor(changes.length / 2);
     const base = key.replace("-", "_"); // `retryRest` replaces what follows a hyphen.
-    this.left.unshift({ key: `${base}a`, changes: changes.slice(0, middle) }, { key: `${base}b`, changes: changes.slice(middle) });
+    this.left.unshift(
+      { key: `${base}a`, changes: changes.slice(0, middle), mayBeSaved },
+      { key: `${base}b`, changes: changes.slice(middle), mayBeSaved },
+    );
   }
 
   // Sends the rest of a batch again without the items that the app has rejected.
@@ -207,7 +209,9 @@ class ReviewQueue {
   // Takes over the unsaved decisions of other tabs, because those may be closed. Several tabs can have the same batch.
   takeOver() {
     try {
-      const byKey = new Map([...this.stored.values()].flat().map((batch) => [batch.key, batch]));
+      // Longest first, because only the tab that split a batch has its parts before their corrections.
+      const queues = [...this.stored.values()].sort((one, other) => other.length - one.length);
+      const byKey = new Map(queues.flat().map((batch) => [batch.key, batch]));
       this.left = [...byKey.values()].map((batch) => ({ ...batch, mayBeSaved: true }));
     } catch {
       this.left = [];
