@@ -610,6 +610,25 @@ def test_decisions_from_an_outage_are_saved_even_if_they_exceed_one_request(
     watched.faults.clear()  # The browser logs each error.
 
 
+def test_large_decisions_from_an_outage_are_sent_separately(app: LocalApp, page: Page, watched: Watched) -> None:
+    """Otherwise, edited rows could lose their hidden fields."""
+    app.open(page, app.review(texts(3), list[int], initial=[[number] * 501 for number in range(3)]))
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    for number in range(1, 4):
+        expect(page.locator("#review-heading")).to_contain_text(f"Item {number} ")
+        page.locator("#review-form .button-primary").click()
+    expect(page.locator(".review-saved")).to_have_text("Offline: 3 on this device")
+    sent: list[Any] = []
+    page.on("request", lambda request: sent.append(request.post_data_json) if request.method == "POST" else None)
+
+    page.unroute("**/review/progress")
+
+    all_kept(page)
+    assert {len(each["decisions"]) for each in sent} == {1}
+    watched.faults.clear()  # The browser logs each 503.
+
+
 def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(2))
     save_decisions(app, request, {0: False})

@@ -8,6 +8,7 @@ class ReviewForms {
   constructor(place, number) {
     this.place = place;
     this.left = new Map();
+    this.newer = new Map(); // Decisions that the app has saved since it sent their forms.
     this.number = number;
     this.isFirst = true;
     this.version = 0;
@@ -49,6 +50,7 @@ class ReviewForms {
   replace({ form, version }, keepsFocus) {
     const focused = keepsFocus && this.place.contains(document.activeElement) && document.activeElement.id;
     Object.assign(this, { markup: form, version });
+    this.newer.delete(this.number);
     this.place.innerHTML = form;
     this.prepare();
     if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
@@ -90,11 +92,10 @@ class ReviewForms {
     this.left.set(this.number, { form: this.form, saved: entries, isSent: true });
   }
 
-  // A form with unsaved entries isn't replaced, so it needs the saved `entries` for Undo.
   kept(number, entries) {
     const left = this.left.get(number);
-    if (number === this.number && entries && this.isTyped(number)) this.saved = entries;
-    if (left && isTypedIn(left.form, left.saved)) Object.assign(left, { isSent: false, saved: entries ?? left.saved });
+    this.newer.set(number, entries);
+    if (left && isTypedIn(left.form, left.saved)) left.isSent = false;
     else this.left.delete(number);
   }
 

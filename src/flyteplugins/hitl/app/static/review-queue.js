@@ -3,6 +3,7 @@
 
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
+const MAX_BATCH_FIELDS = 1000; // In a much larger batch, the app stops tracking where rows came from.
 
 class ReviewQueue {
   // `on` has callbacks for the results: `kept`, `refused`, `closed`, and `state` with the number of unsaved decisions
@@ -47,6 +48,7 @@ class ReviewQueue {
   }
 
   schedule() {
+    if ([...new Set(this.waiting.values())].flat().length > MAX_BATCH_FIELDS) this.left.push(this.taken());
     // In case the reviewer leaves right away. See `sendOnTheWayOut`.
     if (connection.isDirect && !connection.isLost) this.check ??= connection.check().catch(() => {}).finally(() => { this.check = null; });
     this.store();

@@ -358,10 +358,11 @@ class Review {
     return button ? button.querySelector(".review-label").textContent : key;
   }
 
-  // The current item's decision. Prefer a pending one, because the form only shows what the app has saved.
+  // The current item's decision. Its form may be older than that.
   get decision() {
     if (!this.decided.has(this.number)) return null;
-    return this.forms ? this.queue.pending.get(this.number) ?? this.forms.saved : [["value", this.decided.get(this.number)]];
+    if (!this.forms) return [["value", this.decided.get(this.number)]];
+    return this.queue.pending.get(this.number) ?? this.forms.newer.get(this.number) ?? this.forms.saved;
   }
 
   put(changes) {
@@ -462,12 +463,11 @@ class Review {
 
   async kept(progress, { changes, mayBeSaved }) {
     if (this.forms) {
-      const { pending } = this.queue;
       for (const [number, entries] of changes) {
-        this.forms.kept(number, pending.has(number) ? null : entries);
+        this.forms.kept(number, entries);
         this.items.forget(number);
       }
-      this.forms.warnIfOutdated(pending.get(this.number));
+      this.forms.warnIfOutdated(this.queue.pending.get(this.number));
       setTimeout(() => this.updateForm()); // Later, because the page usually goes on to another item.
     }
     this.ownEntries += 1;
