@@ -147,7 +147,7 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
                 elif (rejected := rejected + 1) == _FLOOD_CONNECTIONS:
                     logger.warning(
                         "Another user is flooding the address that opens your browser. If the new tab is blank, "
-                        "close it before you stop this program, or it may load that user's page."
+                        "close it now, or it may load that user's page."
                     )
             await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
