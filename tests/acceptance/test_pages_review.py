@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from datetime import datetime, timedelta, timezone
 from typing import Any, Literal
@@ -583,49 +584,69 @@ def test_each_of_many_long_items_shows_its_own_form(app: LocalApp, page: Page) -
         expect(page.locator("#review-form textarea")).to_have_value(re.compile(f"^{number} "))
 
 
-def test_decisions_from_an_outage_are_saved_even_if_they_exceed_one_request(
+def sent_after_a_hang(page: Page, count: int, max_characters: int) -> list[int]:
+    """Decides on all items while the first request hangs. Returns how many decisions each later request has."""
+    held: list[Route] = []
+    sizes: list[int] = []
+
+    def forward(route: Route) -> None:
+        body = route.request.post_data or ""
+        if not held:
+            held.append(route)
+            return
+        sizes.append(len(json.loads(body)["decisions"]))
+        route.fulfill(status=413) if len(body) > max_characters else route.continue_()  # Like a proxy.
+
+    ready(page)
+    page.route("**/review/progress", forward)
+    for number in range(1, count + 1):
+        expect(page.locator("#review-heading")).to_contain_text(f"Item {number} ")
+        page.locator("#review-form .button-primary").click()
+        if number < count:
+            page.get_by_role("button", name="Next", exact=True).click()
+    wait_until_held(page, held, 1)
+    held[0].continue_()
+    all_kept(page)
+    return sizes
+
+
+def test_a_batch_that_is_too_large_is_split(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(texts(3), str, initial=[f"{number} {'a' * 900}" for number in range(3)])
+    app.open(page, request)
+
+    assert sent_after_a_hang(page, 3, max_characters=1_800) == [2, 1, 1]
+    assert sorted(app.decisions(request)) == [0, 1, 2]
+    watched.faults.clear()  # The browser logs the 413.
+
+
+def test_decisions_with_many_fields_are_sent_separately(app: LocalApp, page: Page) -> None:
+    """Otherwise, edited rows could lose their hidden fields."""
+    app.open(page, app.review(texts(3), list[int], initial=[[number] * 501 for number in range(3)]))
+
+    assert sent_after_a_hang(page, 3, max_characters=1_000_000) == [1, 1]
+
+
+def test_old_browser_storage_from_an_outage_does_not_overwrite_a_correction(
     app: LocalApp, page: Page, watched: Watched
 ) -> None:
-    request = app.review(
-        texts(4), str, initial=[f"{number} {'a' * 40_000}" for number in range(4)], max_characters=50_000
-    )
+    request = app.review(texts(4))
     app.open(page, request)
     ready(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=503))
-    for number in range(1, 5):
+    for number in range(1, 4):
         heading(page, number, 4)
-        page.locator("#review-form textarea").fill(f"{number} {'b' * 40_000}")
-        page.get_by_role("button", name="Save and continue").click()
-    expect(page.locator(".review-saved")).to_have_text("Offline: 4 on this device")
+        storage = page.evaluate("({ ...localStorage })")  # In the last round, this has two decisions.
+        page.keyboard.press("y")
+        expect(page.locator(".review-saved")).to_have_text(f"Offline: {number} on this device")
+    page.unroute("**/review/progress")
+    all_kept(page)
+    save_decisions(app, request, {1: False})
 
-    def limit_size(route: Route) -> None:
-        """Like a proxy with a low limit."""
-        route.fulfill(status=413) if len(route.request.post_data or "") > 100_000 else route.continue_()
-
-    page.route("**/review/progress", limit_size)
+    page.evaluate("old => Object.assign(localStorage, old)", storage)
     page.reload()
 
     all_kept(page)
-    assert sorted(app.decisions(request)) == [0, 1, 2, 3]
-    watched.faults.clear()  # The browser logs each error.
-
-
-def test_large_decisions_from_an_outage_are_sent_separately(app: LocalApp, page: Page, watched: Watched) -> None:
-    """Otherwise, edited rows could lose their hidden fields."""
-    app.open(page, app.review(texts(3), list[int], initial=[[number] * 501 for number in range(3)]))
-    ready(page)
-    page.route("**/review/progress", lambda route: route.fulfill(status=503))
-    for number in range(1, 4):
-        expect(page.locator("#review-heading")).to_contain_text(f"Item {number} ")
-        page.locator("#review-form .button-primary").click()
-    expect(page.locator(".review-saved")).to_have_text("Offline: 3 on this device")
-    sent: list[Any] = []
-    page.on("request", lambda request: sent.append(request.post_data_json) if request.method == "POST" else None)
-
-    page.unroute("**/review/progress")
-
-    all_kept(page)
-    assert {len(each["decisions"]) for each in sent} == {1}
+    assert app.decisions(request) == {0: True, 1: False, 2: True}
     watched.faults.clear()  # The browser logs each 503.
 
 

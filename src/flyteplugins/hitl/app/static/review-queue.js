@@ -3,6 +3,7 @@
 
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
+const BATCHES_ON_THE_WAY_OUT = 10; // An outage may leave hundreds.
 const MAX_BATCH_FIELDS = 1000; // In a much larger batch, the app stops tracking where rows came from.
 
 class ReviewQueue {
@@ -48,7 +49,10 @@ class ReviewQueue {
   }
 
   schedule() {
-    if ([...new Set(this.waiting.values())].flat().length > MAX_BATCH_FIELDS) this.left.push(this.taken());
+    // After a full disk, a browser may come back with older storage. The app only ignores its batches if it knows their
+    // keys. So during an outage, each stored batch is final.
+    const isLarge = [...new Set(this.waiting.values())].flat().length > MAX_BATCH_FIELDS;
+    if (this.waiting.size && (this.failures || isLarge)) this.left.push(this.taken());
     // In case the reviewer leaves right away. See `sendOnTheWayOut`.
     if (connection.isDirect && !connection.isLost) this.check ??= connection.check().catch(() => {}).finally(() => { this.check = null; });
     this.store();
@@ -114,7 +118,7 @@ class ReviewQueue {
     return JSON.parse(this.message(batch).body).decisions.length > 1;
   }
 
-  // After a long outage, the waiting decisions may not fit into one request.
+  // While a request hangs, more decisions may pile up than fit into the next one.
   split({ key, changes, mayBeSaved }) {
     const middle = Math.floor(changes.length / 2);
     const base = key.replace("-", "_"); // `retryRest` replaces what follows a hyphen.
@@ -182,7 +186,7 @@ class ReviewQueue {
     this.store();
     // Batches may arrive in any order, so a correction has to wait until the earlier decision is saved.
     const unsaved = new Map(this.sending?.changes);
-    for (const batch of this.left) {
+    for (const batch of this.left.slice(0, BATCHES_ON_THE_WAY_OUT)) {
       const isCorrection = batch.changes.some(([number]) => unsaved.has(number));
       if (connection.isFresh && !isCorrection) fetch(this.address, this.message(batch, true)).catch(() => {});
       for (const change of batch.changes) unsaved.set(...change);
