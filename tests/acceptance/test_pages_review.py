@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 import httpx
 import pytest
-from playwright.sync_api import Browser, Page, Route, expect
+from playwright.sync_api import Browser, Locator, Page, Route, expect
 from pydantic import BaseModel
 
 from tests.support.browser import (
@@ -464,8 +464,8 @@ def test_unsaved_decisions_reach_the_review_of_the_next_run(app: LocalApp, page:
     watched.faults.clear()  # The browser logs the 409.
 
 
-def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page: Page, watched: Watched) -> None:
-    request = app.review(["same", "same"], int, initial=[0, 0])
+def reload_with_an_unsaved_five(app: LocalApp, page: Page, request: Question) -> Locator:
+    """Starts an outage, enters 5 for the first of two items, and opens that item again. Returns its field."""
     app.open(page, request)
     ready(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=503))
@@ -474,6 +474,12 @@ def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page
     field.press("Enter")
     heading(page, 2, 2)
     page.goto(f"{app.link(request).url}&item=1")
+    return field
+
+
+def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(["same", "same"], int, initial=[0, 0])
+    field = reload_with_an_unsaved_five(app, page, request)
     expect(page.get_by_text("doesn’t show your latest change")).to_be_visible()
 
     page.get_by_role("button", name="Apply to similar").click()
@@ -518,14 +524,7 @@ def test_undo_restores_a_decision_that_was_saved_while_someone_typed(
     app: LocalApp, page: Page, watched: Watched
 ) -> None:
     request = app.review(texts(2), int, initial=[0, 0])
-    app.open(page, request)
-    ready(page)
-    page.route("**/review/progress", lambda route: route.fulfill(status=503))
-    field = page.locator("#review-form input[name=value]")
-    field.fill("5")
-    field.press("Enter")
-    heading(page, 2, 2)
-    page.goto(f"{app.link(request).url}&item=1")
+    field = reload_with_an_unsaved_five(app, page, request)
     expect(page.locator(".review-saved")).to_contain_text("Offline")
     field.fill("7")
     page.unroute("**/review/progress")

@@ -133,8 +133,8 @@ function isTypedIn(form, saved) {
 
 // Ignores the entry that marks a copy of another item's decision.
 function areSame(one, other) {
-  const spell = (entries) => JSON.stringify(entries?.filter(([name]) => name !== "copied"));
-  return spell(one) === spell(other);
+  const toJson = (entries) => JSON.stringify(entries?.filter(([name]) => name !== "copied"));
+  return toJson(one) === toJson(other);
 }
 
 // Shows validation errors in a form.
