@@ -32,6 +32,11 @@ def program() -> Iterator[None]:
     hitl.configure()  # Updates `hitl.env`.
 
 
+def share_with_another_group(path: Path) -> None:
+    os.chown(path, -1, 65534)
+    path.chmod(0o775)
+
+
 def commands_of(image: flyte.Image) -> list[str]:
     return [command for layer in image._layers if isinstance(layer, Commands) for command in layer.commands]
 
@@ -99,12 +104,15 @@ class TestImage:
             lambda wheel: os.chown(wheel.parent, 65534, -1),
             lambda wheel: wheel.chmod(0o666),
             let_a_stranger_write,
+            share_with_another_group,
         ],
     )
     def test_it_ignores_a_wheel_of_another_user(
         self, share: Callable[[Path], None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        wheel = tmp_path / "flyteplugins_hitl-3.0.0-py3-none-any.whl"
+        tmp_path.chmod(0o1777)  # Like /tmp.
+        wheel = tmp_path / "dist" / "flyteplugins_hitl-3.0.0-py3-none-any.whl"
+        wheel.parent.mkdir()
         wheel.write_bytes(b"")
         monkeypatch.setattr(sys.modules[hitl.image.__module__], "_install_source", lambda: wheel)
         assert commands_of(hitl.image())

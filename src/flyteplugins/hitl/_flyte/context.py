@@ -12,7 +12,6 @@ import heapq
 import logging
 import os
 import secrets
-import stat
 import sys
 import tempfile
 import threading
@@ -44,7 +43,7 @@ from .._storage.records import Origin, Request, Response
 from .._storage.store import Store, new_nonce
 from .._text import truncate
 from ..errors import InvalidParameter
-from .env import has_acl
+from .env import is_writable_by_others
 
 if TYPE_CHECKING:
     from jinja2 import Template
@@ -458,23 +457,7 @@ def _warn_of_shared_folder(folder: Path) -> None:
 
 def _is_replaceable(folder: Path) -> bool:
     """Whether another user can replace it with their own folder."""
-    about = folder.stat()
-    is_group_shared = about.st_mode & stat.S_IWGRP and (not _is_own_group(about.st_gid) or has_acl(folder))
-    is_shared = about.st_mode & stat.S_IWOTH or is_group_shared
-    return bool(is_shared and not about.st_mode & stat.S_ISVTX) or folder.lstat().st_uid not in (0, os.geteuid())
-
-
-def _is_own_group(number: int) -> bool:
-    """Whether a group only contains this user. Many systems give each user one with the same name."""
-    import grp  # Windows has neither.
-    import pwd
-
-    with suppress(KeyError):
-        group, user = grp.getgrgid(number), pwd.getpwuid(os.geteuid()).pw_name
-        # A group doesn't list the users whose primary group it is.
-        is_named = {group.gr_name, *group.gr_mem} == {user}
-        return is_named and all(each.pw_name == user for each in pwd.getpwall() if each.pw_gid == number)
-    return False
+    return is_writable_by_others(folder) or folder.lstat().st_uid not in (0, os.geteuid())
 
 
 async def _save_report(attempt: Attempt, content: Callable[[], str], request_id: str) -> None:

@@ -103,11 +103,33 @@ def _is_own_wheel(file: Path) -> bool:
         return False
     if os.name != "posix":
         return True
-    is_shared = file.stat().st_mode & (stat.S_IWOTH | (stat.S_IWGRP if has_acl(file) else 0))
-    return not is_shared and all(each.lstat().st_uid in owners for each in (file, *file.parents))
+    paths = (file, *file.parents)
+    # In a private folder, it's the owner who chose to share the file, such as with a team.
+    is_public = any(each.stat().st_mode & stat.S_IWOTH for each in paths)
+    return all(each.lstat().st_uid in owners for each in paths) and not (is_public and is_writable_by_others(file))
 
 
-def has_acl(path: Path) -> bool:
+def is_writable_by_others(path: Path) -> bool:
+    """Whether users other than its owner can change a file, or replace the files in a folder."""
+    about = path.stat()
+    is_group_shared = about.st_mode & stat.S_IWGRP and (not _is_own_group(about.st_gid) or _has_acl(path))
+    return bool(about.st_mode & stat.S_IWOTH or is_group_shared) and not about.st_mode & stat.S_ISVTX
+
+
+def _is_own_group(number: int) -> bool:
+    """Whether a group only contains this user. Many systems give each user one with the same name."""
+    import grp  # Windows has neither.
+    import pwd
+
+    with suppress(KeyError):
+        group, user = grp.getgrgid(number), pwd.getpwuid(os.geteuid()).pw_name
+        # A group doesn't list the users whose primary group it is.
+        is_named = {group.gr_name, *group.gr_mem} == {user}
+        return is_named and all(each.pw_name == user for each in pwd.getpwall() if each.pw_gid == number)
+    return False
+
+
+def _has_acl(path: Path) -> bool:
     """With an ACL, the group's permissions may apply to other users. A moved file or folder keeps its ACL."""
     with suppress(OSError):
         return sys.platform == "linux" and "system.posix_acl_access" in os.listxattr(path)
