@@ -204,7 +204,7 @@ def test_reloads_during_an_outage_do_not_multiply_unsaved_decisions(app: LocalAp
         heading(page, 2, 3)
         for _ in range(2):
             page.reload()
-        assert set(page.evaluate(f"{queues}.map(name => JSON.parse(localStorage[name]).length)")) == {1}
+        assert len(page.evaluate(queues)) == 1
 
         page.unroute("**/review/progress*")
         page.reload()
@@ -464,6 +464,96 @@ def test_unsaved_decisions_reach_the_review_of_the_next_run(app: LocalApp, page:
     watched.faults.clear()  # The browser logs the 409.
 
 
+def test_an_old_tab_does_not_bring_back_a_decision_that_was_corrected(app: LocalApp, browser: Browser) -> None:
+    first = app.review(texts(3))
+    with browser.new_context() as context:
+        old, new = context.new_page(), context.new_page()
+        app.open(old, first)
+        ready(old)
+        old.route("**/review/progress", lambda route: route.fulfill(status=503))
+        old.keyboard.press("y")
+        expect(old.locator(".review-saved")).to_contain_text("Offline")
+        app.end_run(first)
+        second = app.review(texts(3))
+        new.goto(f"{app.link(second).url}&item=1")
+        ready(new)
+        new.keyboard.press("n")
+        all_kept(new)
+        app.end_run(second)
+        old.evaluate("dispatchEvent(new Event('pagehide'))")
+        old.close()
+
+        third = app.review(texts(3))
+        app.open(new, third)
+
+        ready(new)
+        assert app.decisions(third) == {0: False}
+
+
+def test_a_reviewer_is_told_if_the_browser_cannot_store_decisions(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(texts(3))
+    app.open(page, request)
+    ready(page)
+    page.evaluate("""() => {
+      for (let size = 2 ** 22; size >= 1; size /= 2) try { localStorage[size] = "x".repeat(size); } catch {}
+    }""")
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    page.keyboard.press("y")
+    expect(page.locator(".review-saved")).to_contain_text("keep this page open")
+
+    page.unroute("**/review/progress")
+
+    all_kept(page)
+    assert app.decisions(request) == {0: True}
+    page.evaluate("localStorage.clear()")
+    watched.faults.clear()  # The browser logs each 503.
+
+
+def test_undo_restores_the_decision_from_before_a_rejected_one(app: LocalApp, page: Page, watched: Watched) -> None:
+    request = app.review(texts(2), Invoice, initial=INVOICES[:2])
+    save_decisions(app, request, {0: {"customer": "Acme", "total": 5}})
+    page.goto(f"{app.link(request).url}&item=1")
+    ready(page)
+    page.get_by_label("Total").fill("7 EUR")
+    page.get_by_role("button", name="Save and continue").click()
+    expect(page.get_by_text("This decision wasn’t saved")).to_be_visible()
+    page.get_by_label("Total").fill("7")
+    page.get_by_role("button", name="Save and continue").click()
+    heading(page, 2, 2)
+
+    page.get_by_role("button", name="Undo").click()
+
+    heading(page, 1, 2)
+    assert app.decisions(request) == {0: {"customer": "Acme", "total": 5}}
+    watched.faults.clear()  # The browser logs the 422.
+
+
+def test_a_late_reply_does_not_bring_back_an_old_form(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(2), int, initial=[0, 0])
+    app.open(page, request)
+    ready(page)
+    reads, field = hold(page, "**/items?*"), page.locator("#review-form input[name=value]")
+    save_decisions(app, request, {1: 1})  # Makes the page load its items again.
+    wait_until_held(page, reads, 1)
+    read_before = reads[0].fetch()
+    field.fill("5")
+    field.press("Enter")
+    expect(page.locator("#review-send")).to_be_focused()
+    page.get_by_role("button", name="Next", exact=True).click()
+    heading(page, 2, 2)
+    with page.expect_response("**/items?*"):
+        reads[0].fulfill(response=read_before)
+    page.wait_for_timeout(200)
+
+    page.get_by_role("button", name="Previous").click()
+
+    heading(page, 2, 2)  # Until the current form has loaded.
+    page.route("**/items?*", lambda route: route.continue_())
+    for read in reads[1:]:
+        read.continue_()
+    expect(field).to_have_value("5")
+
+
 def reload_with_an_unsaved_five(app: LocalApp, page: Page, request: Question) -> Locator:
     """Starts an outage, enters 5 for the first of two items, and opens that item again. Returns its field."""
     app.open(page, request)
@@ -649,6 +739,27 @@ def test_old_browser_storage_from_an_outage_does_not_overwrite_a_correction(
     watched.faults.clear()  # The browser logs each 503.
 
 
+def test_a_decision_that_is_sent_again_does_not_hide_those_of_others(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(2))
+    app.open(page, request)
+    ready(page)
+    held = hold(page, "**/review/progress")
+    page.keyboard.press("y")
+    wait_until_held(page, held, 1)
+    storage = page.evaluate("({ ...localStorage })")
+    held[0].continue_()
+    page.unroute("**/review/progress")
+    all_kept(page)
+    page.evaluate("old => Object.assign(localStorage, old)", storage)
+    page.reload()
+    all_kept(page)
+
+    save_decisions(app, request, {1: True})
+
+    page.locator("#review-send").click()
+    expect(page.get_by_role("dialog")).to_contain_text("Someone else")
+
+
 def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(2))
     save_decisions(app, request, {0: False})
@@ -673,6 +784,7 @@ def test_one_invalid_decision_does_not_discard_others_from_an_outage(
         heading(page, number, 4)
         page.get_by_label("Total").fill(total)
         page.get_by_role("button", name="Save and continue").click()
+    expect(page.locator("#review-send")).to_be_focused()  # The last try has failed.
     expect(page.locator(".review-saved")).to_have_text("Offline: 4 on this device")
     page.unroute("**/review/progress")
     page.reload()

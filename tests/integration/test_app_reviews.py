@@ -76,6 +76,27 @@ def test_saved_decisions_become_the_answer(site: Site) -> None:
     assert outcome.value == [True, True, True]
 
 
+def test_a_device_can_send_its_decisions_again_in_any_order(site: Site) -> None:
+    link, ada, bob = ask(site, 3, int), "a" * 12, "b" * 12
+
+    def ignored(device: str, version: int, decisions: dict[int, int], withdrawn: tuple[int, ...] = ()) -> Any:
+        versions = [[number, version] for number in (*decisions, *withdrawn)]
+        reply = save_decisions(site, link, decisions, withdrawn=withdrawn, device=device, versions=versions)
+        return reply.json()["ignored"]
+
+    assert ignored(ada, 20, {0: 2}) == 0
+    assert ignored(ada, 10, {0: 1, 1: 1}) == 1
+    assert ignored(bob, 5, {1: 3}) == 0
+    for version in range(30, 100):  # Enough for a snapshot.
+        assert ignored(ada, version, {2: version}) == 0
+    assert ignored(ada, 10, {1: 1}, withdrawn=(0,)) == 2
+
+    progress = read_progress(site, link, device=ada)
+    assert progress["decided"] == {"0": "2", "1": "3", "2": "99"}
+    assert (progress["seen"], progress["last_of_others"]) == (73, 3)
+    assert read_progress(site, link, device=bob)["last_of_others"] == 73
+
+
 def test_the_origins_of_rows_do_not_count_toward_the_limit_for_decisions(site: Site) -> None:
     link = ask(site, 4000, list[tuple[int]])
     entries = [("value", str(row)) for row in range(60)] + [(f"value.{row}.0", "1") for row in range(60)]

@@ -192,7 +192,7 @@ def review_question(
 async def save_decisions(
     service: Service, request: Request, decisions: dict[int, Any], *, withdrawn: Sequence[int] = (), key: str = ""
 ) -> ReviewState:
-    return await reviews.save_decisions(
+    state, _ = await reviews.save_decisions(
         service,
         request,
         await credentials(service, request),
@@ -201,6 +201,7 @@ async def save_decisions(
         responder="Ada",
         idempotency_key=key,
     )
+    return state
 
 
 async def submit_review(service: Service, request: Request, **submission: Any) -> Response:

@@ -43,6 +43,7 @@ from .._storage.records import (
     RowOrigins,
     Snapshot,
     Submitting,
+    Versions,
     canonical_json,
 )
 from .._storage.store import Store, new_nonce, reserve_memory, retry_if_refused
@@ -62,6 +63,9 @@ from .links import Credentials
 
 if TYPE_CHECKING:
     from .service import Service
+
+MAX_ITEMS = 10_000
+"""More than a person can review in a day."""
 
 MAX_DECISIONS_BYTES = 8 * 1024 * 1024
 """Twice as much as a program can send at once. The app keeps the decisions of a review in memory."""
@@ -106,26 +110,37 @@ async def save_decisions(
     copied: Iterable[int] = (),
     responder: str | None = None,
     idempotency_key: str | None = None,
-) -> ReviewState:
-    """Stores decisions, all of them or none, and returns all decisions made so far.
+    device: str | None = None,
+    versions: Mapping[int, int] | None = None,
+) -> tuple[ReviewState, int]:
+    """Stores decisions, all of them or none.
 
-    The `withdrawn` items become undecided again. The `copied` items get the form of another, so their rows are new.
+    Args:
+        withdrawn: The items that become undecided again.
+        copied: The items that get the form of another, so their rows are new.
+        versions: By item. A decision is ignored if `device` has already saved the same version or a higher one.
+
+    Returns:
+        All decisions made so far, and how many were ignored.
     """
     await service.authorize(request, credentials)
     await service.check_open(request)
     # Validating 10,000 decisions takes a second.
     decided, rows = await in_thread(_validate_decisions, request, decisions, withdrawn, copied)
+    changed = {*decided, *withdrawn}
     # Validating it again would copy a decision for each of its items, before the size is checked.
     batch = Batch.model_construct(
         nonce=nonce_for(request.request_id, idempotency_key),
         decided=decided,
         rows=rows,
         withdrawn=tuple(withdrawn),
+        device=device,
+        versions={each: {device: version} for each, version in (versions or {}).items() if device and each in changed},
         responder=responder,
         made_at=service.clock.now(),
     )
     batch = await in_thread(_within_limits, request, await service.progress.review_state(request.request_id), batch)
-    state = await service.progress.add(request.request_id, batch)
+    state, ignored = await service.progress.add(request.request_id, batch)
     # If the review was closed meanwhile, these decisions may not be part of the outcome, so don't confirm them.
     submitting = await service.store.read(_submitting_path(request.request_id), Submitting)
     latest = await service.latest_check(request)
@@ -136,7 +151,7 @@ async def save_decisions(
         )
     if submitting is not None and abs(await service.now(is_required=True) - submitting.started_at) < _SUBMITTING_TTL:
         raise TooManyRequests("This review is being submitted. Later decisions only count if that fails.")
-    return state
+    return state, ignored
 
 
 async def submit_review(
@@ -408,6 +423,9 @@ _SNAPSHOT_BYTES = 1024 * 1024
 MAX_NONCES = 1_000
 """A batch that is sent again after this many others counts as a new one."""
 
+_DEVICES_PER_ITEM = 4
+"""After this many other devices have decided on an item, a decision that is sent again counts as a new one."""
+
 _CLOSING_NONCE = "deadline"
 
 _CACHED_LOGS = 32
@@ -422,6 +440,8 @@ class ReviewState:
         number: The number of entries.
         rows: By item, where the rows in its decision come from.
         nonces: The nonces of the last entries.
+        last_device: The device that saved the last entry.
+        before_last_device: The number of the last entry that another device saved, from 1.
         snapshot: The number of entries in the last known snapshot.
         snapshot_bytes: The size of the decisions in it.
         recent_bytes: The size of the decisions in the entries after it.
@@ -431,6 +451,9 @@ class ReviewState:
     decided: Mapping[int, JsonValue] = field(default_factory=dict)
     rows: Mapping[int, RowOrigins] = field(default_factory=dict)
     nonces: tuple[str, ...] = ()
+    versions: Versions = field(default_factory=dict)
+    last_device: str | None = None
+    before_last_device: int = 0
     snapshot: int = 0
     snapshot_bytes: int = 0
     recent_bytes: int = 0
@@ -442,6 +465,9 @@ class ReviewState:
             decided=snapshot.decided,
             rows=snapshot.rows,
             nonces=snapshot.nonces,
+            versions=snapshot.versions,
+            last_device=snapshot.last_device,
+            before_last_device=snapshot.before_last_device,
             snapshot=snapshot.number,
             snapshot_bytes=_size(snapshot),
         )
@@ -450,6 +476,24 @@ class ReviewState:
     def size(self) -> int:
         """The size of the decisions as JSON, in bytes. It includes those that were recently replaced."""
         return self.snapshot_bytes + self.recent_bytes
+
+    def last_of_others(self, device: str | None) -> int:
+        """The number of the last entry that wasn't saved by a device, from 1. It is 0 if there is none."""
+        return self.before_last_device if device and device == self.last_device else self.number
+
+    def without_outdated(self, batch: Batch) -> Batch:
+        """Leaves out the decisions that their device has already saved or corrected."""
+        outdated = {
+            number
+            for number, versions in batch.versions.items()
+            if any(version <= self.versions.get(number, {}).get(device, -1) for device, version in versions.items())
+        }
+        rest: dict[str, object] = {
+            name: {number: each for number, each in getattr(batch, name).items() if number not in outdated}
+            for name in ("decided", "rows", "versions")
+        }
+        rest["withdrawn"] = tuple(number for number in batch.withdrawn if number not in outdated)
+        return batch.model_copy(update=rest)
 
     def decided_after(self, *batches: Batch) -> dict[int, JsonValue]:
         decided = dict(self.decided)
@@ -474,19 +518,29 @@ class ReviewState:
 
     def after(self, *batches: Batch) -> ReviewState:
         """Adds stored batches. Use `decided_after` for unchecked ones, which may be too large to serialize."""
+        versions, device, before = dict(self.versions), self.last_device, self.before_last_device
+        for count, batch in enumerate(batches, self.number):
+            if batch.device != device:
+                device, before = batch.device, count
+            for number, new in batch.versions.items():
+                others = [each for each in versions.get(number, {}).items() if each[0] not in new]
+                versions[number] = dict([*others, *new.items()][-_DEVICES_PER_ITEM:])
         return replace(
             self,
             number=self.number + len(batches),
             decided=self.decided_after(*batches),
             rows=self.rows_after(*batches),
             nonces=(*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:],
+            versions=versions,
+            last_device=device,
+            before_last_device=before,
             recent_bytes=self.recent_bytes + sum(map(_size, batches)),
         )
 
 
 def _size(record: Batch | Snapshot) -> int:
     # One at a time, because `to_json` blocks all threads.
-    return sum(len(to_json(item)) for item in (*record.decided.items(), *record.rows.items()))
+    return sum(len(to_json(item)) for item in (*record.decided.items(), *record.rows.items(), *record.versions.items()))
 
 
 class Progress:
@@ -530,18 +584,24 @@ class Progress:
         # If the store wrongly said that an entry is missing, the log goes on.
         while await self._store.read_expected(_batch_path(source_id, state.number), Batch):
             state = await self.review_state(source_id)
-        if state.decided:
-            batch = Batch(nonce=new_nonce(), decided=dict(state.decided), rows=dict(state.rows), made_at=now)
+        if state.decided or state.versions:
+            decided, rows = dict(state.decided), dict(state.rows)
+            batch = Batch(nonce=new_nonce(), decided=decided, rows=rows, versions=state.versions, made_at=now)
             await self._store.create(_batch_path(request_id, 0), batch)
 
     async def close(self, request_id: str, now: datetime) -> ReviewState:
         """Ends the log at the deadline. Otherwise, an app whose clock is a bit behind could confirm more decisions."""
-        return await self.add(request_id, Batch(nonce=_CLOSING_NONCE, made_at=now))
+        state, _ = await self.add(request_id, Batch(nonce=_CLOSING_NONCE, made_at=now))
+        return state
 
-    async def add(self, request_id: str, batch: Batch) -> ReviewState:
-        """Adds a batch unless it was added before, and returns the result."""
-        state = await self.review_state(request_id)
+    async def add(self, request_id: str, batch: Batch) -> tuple[ReviewState, int]:
+        """Adds a batch unless it was added before. Returns the result, and the number of outdated decisions."""
+        state, count = await self.review_state(request_id), len(batch.versions)
         while batch.nonce not in state.nonces:
+            if count:
+                batch = await in_thread(state.without_outdated, batch)
+                if not (batch.decided or batch.withdrawn):
+                    break
             if _CLOSING_NONCE in state.nonces:
                 raise DeadlinePassed("The deadline has passed, so these decisions weren't saved.", None)
             if batch.nonce != _CLOSING_NONCE:
@@ -556,11 +616,14 @@ class Progress:
                 decided=dict(state.decided),
                 rows=dict(state.rows),
                 nonces=state.nonces,
+                versions=state.versions,
+                last_device=state.last_device,
+                before_last_device=state.before_last_device,
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
             state = await in_thread(ReviewState.from_snapshot, snapshot)
         self._cache_state(request_id, state)
-        return state
+        return state, count - len(batch.versions)
 
     async def _last_snapshot(self, request_id: str) -> ReviewState:
         paths = [path async for path in self._store.paths(f"progress/{request_id}/snapshots")]

@@ -396,6 +396,10 @@ class RejectedDecisions(RequestRecord):
     numbers: tuple[int, ...]
 
 
+Versions = dict[int, dict[str, int]]
+"""By item and device, the version of the last decision. A device gives each of its decisions a higher version."""
+
+
 class Batch(Record):
     """An entry in the log of a review: decisions made together. They override those of earlier entries."""
 
@@ -404,6 +408,8 @@ class Batch(Record):
     decided: dict[int, Answer] = Field(default_factory=dict)
     rows: dict[int, RowOrigins] = Field(default_factory=dict)
     withdrawn: tuple[int, ...] = ()
+    device: str | None = None
+    versions: Versions = Field(default_factory=dict)
     responder: str | None = None
     made_at: UtcDatetime
 
@@ -417,6 +423,9 @@ class Snapshot(Record):
     decided: dict[int, Answer]
     rows: dict[int, RowOrigins] = Field(default_factory=dict)
     nonces: tuple[str, ...]
+    versions: Versions = Field(default_factory=dict)
+    last_device: str | None = None
+    before_last_device: int = 0
 
     def belongs_at(self, path: str) -> bool:
         return path.endswith(f"/{self.number:08d}.json")

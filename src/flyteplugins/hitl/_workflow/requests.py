@@ -29,7 +29,7 @@ from .._core.types import UNSET, Outcome, Status
 from .._events.answers import Validate, invalid_answer, limit_errors, run_validator
 from .._events.history import RequestHistory
 from .._events.links import FormLink
-from .._events.reviews import DECISION_LIMITS, can_be_saved, changed_suggestions, chunk_refs, split_items
+from .._events.reviews import DECISION_LIMITS, MAX_ITEMS, can_be_saved, changed_suggestions, chunk_refs, split_items
 from .._events.service import Service
 from .._events.uploads import store_table
 from .._flyte import context
@@ -591,9 +591,6 @@ def _validate_seconds(parameter: str, value: object) -> float:
 
 
 # Reviews
-
-MAX_ITEMS = 10_000
-"""More than a person can review in a day."""
 
 MAX_ITEM_CHARACTERS = 50_000
 

@@ -21,6 +21,7 @@ from starlette.requests import Request as HttpRequest
 
 from .._core.concurrency import in_thread
 from .._events.links import Credentials
+from .._events.reviews import MAX_ITEMS
 from .._events.uploads import file_field
 from .._forms.field_type import FormEntries, Pair
 from .._forms.files import format_size
@@ -152,6 +153,7 @@ class ReviewForm(FormBody):
 
 
 _Entry = Annotated[list[str], Field(min_length=2, max_length=2)]
+_Version = Annotated[list[Annotated[int, Field(ge=0, le=2**53)]], Field(fail_fast=True, min_length=2, max_length=2)]
 
 
 class DecisionBody(BaseModel):
@@ -183,6 +185,12 @@ class ProgressBody(Access):
     decisions: Annotated[list[DecisionBody], Field(fail_fast=True)] = Field(default=[], description="The decisions.")
     withdrawn: Annotated[list[int], Field(fail_fast=True)] = Field(
         default=[], description="The numbers of items whose decisions are withdrawn."
+    )
+    device: str | None = Field(default=None, pattern="^[0-9a-f]{12}$", description="A random ID of the sender.")
+    versions: Annotated[list[_Version], Field(fail_fast=True, max_length=MAX_ITEMS)] = Field(
+        default=[],
+        description="Pairs of an item and the version of its decision. The app ignores a decision if `device` has "
+        "already saved the same version or a higher one.",
     )
 
 

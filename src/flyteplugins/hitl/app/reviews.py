@@ -195,7 +195,7 @@ async def decide(http_request: HttpRequest) -> HttpResponse:
     if number is None:
         raise InvalidAnswer(FieldError(field="item", reason="There is no such item. Reload the page."))
     try:
-        review_state = await save_decisions(
+        review_state, _ = await save_decisions(
             state_of(http_request).service,
             request,
             body.credentials,
@@ -379,6 +379,7 @@ class ReviewProgress(BaseModel):
     status: Status
     count: int = Field(description="The number of items.")
     seen: int = Field(description="The number of entries in the review's log.")
+    last_of_others: int = Field(description="The number of the last entry that `device` didn't save, from 1.")
     decided: dict[int, str] | None = Field(
         description="The decisions by item number, from 0. Each is the choice as the form sends it, or a short text. "
         "`null` if the log has no more entries than `known`."
@@ -391,6 +392,7 @@ class SavedDecisions(BaseModel):
     request_id: str
     seen: int = Field(description="The number of entries in the review's log.")
     decided: int = Field(description="The number of decided items.")
+    ignored: int = Field(description="The number of decisions that the device had already saved or corrected.")
 
 
 class SimilarItems(BaseModel):
@@ -446,6 +448,7 @@ async def progress(
     http_request: HttpRequest,
     request: RequestByToken,
     known: Annotated[int, Query(ge=0, le=100_000_000, description="The `seen` of your last call.")] = 0,
+    device: Annotated[str | None, Query(description="The `device` that you save decisions with.")] = None,
 ) -> ReviewProgress:
     """Returns the decisions so far."""
     service = state_of(http_request).service
@@ -456,6 +459,7 @@ async def progress(
         status=await service.status(request),
         count=review_of(request).count,
         seen=review_state.number,
+        last_of_others=review_state.last_of_others(device),
         decided=None if is_known else await in_thread(_summarize, request, review_state.decided),
     )
 
@@ -476,7 +480,7 @@ async def save_progress(http_request: HttpRequest) -> SavedDecisions:
     service = state_of(http_request).service
     body = await read_json_as(ProgressBody, http_request)
     request = await service.authorized_request(body.request_id, body.credentials)
-    review_state = await save_decisions(
+    review_state, ignored = await save_decisions(
         service,
         request,
         body.credentials,
@@ -485,8 +489,12 @@ async def save_progress(http_request: HttpRequest) -> SavedDecisions:
         copied=chain.from_iterable(each.items for each in body.decisions if each.copied),
         responder=responder_of(http_request),
         idempotency_key=body.key,
+        device=body.device,
+        versions={pair[0]: pair[1] for pair in body.versions},
     )
-    return SavedDecisions(request_id=request.request_id, seen=review_state.number, decided=len(review_state.decided))
+    return SavedDecisions(
+        request_id=request.request_id, seen=review_state.number, decided=len(review_state.decided), ignored=ignored
+    )
 
 
 @validation_budget()

@@ -8,7 +8,7 @@ class ReviewForms {
   constructor(place, number) {
     this.place = place;
     this.left = new Map();
-    this.newer = new Map(); // Decisions that the app has saved since it sent their forms.
+    this.inApp = new Map(); // The entries that the app has for each item: those of its form, or what was saved since.
     this.number = number;
     this.isFirst = true;
     this.version = 0;
@@ -24,6 +24,7 @@ class ReviewForms {
     searchLongLists(this.form);
     changeRowsInPlace(this.form);
     this.saved = entriesOf(this.form);
+    this.inApp.set(this.number, this.saved);
   }
 
   // Shows an item's form: the old one if it has unsaved entries, or else a new one.
@@ -50,7 +51,6 @@ class ReviewForms {
   replace({ form, version }, keepsFocus) {
     const focused = keepsFocus && this.place.contains(document.activeElement) && document.activeElement.id;
     Object.assign(this, { markup: form, version });
-    this.newer.delete(this.number);
     this.place.innerHTML = form;
     this.prepare();
     if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
@@ -94,7 +94,7 @@ class ReviewForms {
 
   kept(number, entries) {
     const left = this.left.get(number);
-    this.newer.set(number, entries);
+    this.inApp.set(number, entries);
     if (left && isTypedIn(left.form, left.saved)) left.isSent = false;
     else this.left.delete(number);
   }

@@ -58,7 +58,9 @@ class ReviewItems extends Map {
     const { version } = this;
     const reply = await readFresh(this.addressOf({ start, count: ITEMS_AT_ONCE }));
     if (!reply.ok) throw new Error(String(reply.status));
-    const batch = (await reply.json()).items.map((item) => ({ ...item, version }));
+    // A slow reply may be older than a decision.
+    const isNew = ({ number }) => version >= (this.changedIn.get(number) ?? 0);
+    const batch = (await reply.json()).items.filter(isNew).map((item) => ({ ...item, version }));
     for (const item of batch) {
       this.set(item.number, item);
       this.titles.set(item.number, item.title);

@@ -25,10 +25,11 @@ class Review {
       return url;
     };
     this.decided = new Map();
+    this.saved = new Map(); // The same without the unsaved decisions.
     this.rejected = new Set();
-    // What others did since the page was opened: the decisions that they changed, and how much of the log is theirs.
+    // What others did since the page was opened.
+    this.hasNews = false;
     this.changedByOthers = new Set();
-    this.ownEntries = 0;
     this.withOwnSummary = new Set();
     this.items = new ReviewItems(this.count, (parameters) => this.address("items", parameters), () => this.list.drawSoon());
     this.undoStack = [];
@@ -40,8 +41,8 @@ class Review {
     this.place = document.getElementById("review-form");
     this.forms = this.isChoice ? null : new ReviewForms(this.place, this.number);
     this.queue = new ReviewQueue(data, new URL(`${data.base}review/progress`, location.href), {
-      kept: (progress, batch) => this.kept(progress, batch),
-      refused: (problem, changes) => this.refused(problem, changes),
+      kept: (progress, changes) => this.kept(progress, changes),
+      refused: (problem, numbers) => this.refused(problem, numbers),
       closed: () => this.showClosed(),
       state: showSaved,
     });
@@ -130,7 +131,7 @@ class Review {
     let progress;
     try {
       await connection.check();
-      const reply = await readFresh(this.address("progress", { known: this.seen }));
+      const reply = await readFresh(this.address("progress", { known: this.seen, device: this.queue.device.id }));
       if (!reply.ok) throw new Error(String(reply.status));
       progress = await reply.json();
     } catch {
@@ -163,7 +164,9 @@ class Review {
     const before = this.decided;
     this.knowsDecisions = true;
     this.seen = this.least = progress.seen;
-    this.decided = new Map(Object.entries(progress.decided).map(([number, text]) => [Number(number), text]));
+    this.hasNews = progress.last_of_others > this.seenAtStart;
+    this.saved = new Map(Object.entries(progress.decided).map(([number, text]) => [Number(number), text]));
+    this.decided = new Map(this.saved);
     for (const [number, text] of before) {
       if (text !== this.decided.get(number) && !this.withOwnSummary.has(number)) this.changedByOthers.add(number);
     }
@@ -187,8 +190,12 @@ class Review {
     if (this.rejected.delete(number) && !this.rejected.size) hideNotice();
     this.changedByOthers.delete(number);
     if (!this.isChoice) this.withOwnSummary.add(number); // The app words it differently.
-    if (entries === null) this.decided.delete(number);
-    else this.decided.set(number, this.isChoice ? entries[0][1] : summaryOf(entries));
+    this.summarize(this.decided, number, entries);
+  }
+
+  summarize(decisions, number, entries) {
+    if (entries === null) decisions.delete(number);
+    else decisions.set(number, this.isChoice ? entries[0][1] : summaryOf(entries));
   }
 
   async show(number, { isQuiet = false, prefix = "" } = {}) {
@@ -295,24 +302,23 @@ class Review {
     if (this.isChoice && !isWithdrawal) return this.choose(submitter.value);
     if ((!isWithdrawal && this.isRepeat(number)) || this.isMoving) return undefined;
     if (isWithdrawal) {
-      this.remember([[number, this.decision]]);
-      await this.change([[number, null]], number, "Cleared. ");
+      this.remember([number], this.decision);
+      await this.change([number], null, number, "Cleared. ");
       return undefined;
     }
     const entries = entriesOf(form);
     const typedIn = document.activeElement.matches(TEXT_FIELDS) ? document.activeElement.id : null;
     this.noteSave(number);
-    this.remember([[number, this.decision]]);
+    const step = this.remember([number], this.decision);
     this.forms.sent(entries);
     this.problem = null;
-    this.queue.put(number, entries);
+    this.queue.put([number], entries);
     this.note(number, entries);
-    this.queue.schedule();
     this.deciding = number; // Its errors go into its form.
     const isIdle = await this.isIdleDuring(this.queue.flush());
     this.deciding = null;
     if (this.problem && this.problem.number === number) {
-      this.undoStack.pop();
+      this.undoStack = this.undoStack.filter((each) => each !== step);
       return showProblem(form, this.problem, isIdle);
     }
     if (isIdle) {
@@ -348,8 +354,8 @@ class Review {
     if (this.isRepeat(number) || this.isMoving) return undefined;
     this.noteSave(number);
     const label = this.labelOf(key);
-    this.remember([[number, this.decision]]);
-    this.put([[number, [["value", key]]]]);
+    this.remember([number], this.decision);
+    this.put([number], [["value", key]]);
     return this.goOn(number, `${label}. `);
   }
 
@@ -362,25 +368,22 @@ class Review {
   get decision() {
     if (!this.decided.has(this.number)) return null;
     if (!this.forms) return [["value", this.decided.get(this.number)]];
-    return this.queue.pending.get(this.number) ?? this.forms.newer.get(this.number) ?? this.forms.saved;
+    return this.queue.pending.get(this.number) ?? this.forms.inApp.get(this.number);
   }
 
-  put(changes) {
+  put(numbers, entries) {
     this.actions += 1;
-    for (const [number, entries] of changes) {
-      this.queue.put(number, entries);
-      this.note(number, entries);
-    }
-    this.queue.schedule();
+    this.queue.put(numbers, entries);
+    for (const number of numbers) this.note(number, entries);
     this.relistIfFiltered();
     this.draw();
   }
 
   // Changes decisions, and then shows an item.
-  async change(changes, shown, prefix) {
-    this.put(changes);
+  async change(numbers, entries, shown, prefix) {
+    this.put(numbers, entries);
     if (this.forms) {
-      for (const [number] of changes) {
+      for (const number of numbers) {
         this.forms.forget(number);
         this.items.forget(number);
       }
@@ -415,10 +418,11 @@ class Review {
     return this.show(number);
   }
 
-  remember(before) {
-    if (!this.knowsDecisions) return; // Undo would clear a saved decision instead of restoring it.
-    this.undoStack.push({ number: this.number, before });
+  remember(numbers, before) {
+    const step = { shown: this.number, numbers, before };
+    if (this.knowsDecisions) this.undoStack.push(step); // Otherwise, Undo would clear a saved decision.
     if (this.undoStack.length > 500) this.undoStack.shift();
+    return step;
   }
 
   async undo() {
@@ -426,8 +430,8 @@ class Review {
     const last = !this.isUndoing && this.undoStack.pop();
     if (!last) return;
     this.isUndoing = Boolean(this.forms);
-    const what = last.before.length === 1 ? "Undone. " : `Undone for ${last.before.length} items. `;
-    await this.change(last.before, last.number, what);
+    const what = last.numbers.length === 1 ? "Undone. " : `Undone for ${last.numbers.length} items. `;
+    await this.change(last.numbers, last.before, last.shown, what);
     this.isUndoing = false;
   }
 
@@ -449,8 +453,8 @@ class Review {
     const more = rest.length === 1 ? "1 more item" : `${rest.length.toLocaleString("en")} more items`;
     const fields = this.isChoice ? "" : " All fields are copied, not just the ones you changed.";
     if (!(await askFirst(`Apply ${words} to ${more} like this one?${fields}`, "Apply"))) return undefined;
-    this.remember(rest.map((each) => [each, null]));
-    this.put(rest.map((each) => [each, entries]));
+    this.remember(rest, null);
+    this.put(rest, entries);
     for (const each of rest) if (!this.isChoice) this.items.forget(each);
     return this.goOn(number, `Applied to ${more}. `);
   }
@@ -461,7 +465,8 @@ class Review {
     return (await reply.json()).items;
   }
 
-  async kept(progress, { changes, mayBeSaved }) {
+  async kept(progress, changes) {
+    for (const [number, entries] of changes) this.summarize(this.saved, number, entries);
     if (this.forms) {
       for (const [number, entries] of changes) {
         this.forms.kept(number, entries);
@@ -470,28 +475,26 @@ class Review {
       this.forms.warnIfOutdated(this.queue.pending.get(this.number));
       setTimeout(() => this.updateForm()); // Later, because the page usually goes on to another item.
     }
-    this.ownEntries += 1;
-    this.least = Math.max(this.least, progress.seen || 0);
-    // If the app had this batch already, someone may have corrected it since. So load all decisions.
-    if (mayBeSaved) this.seen = 0;
-    if (!mayBeSaved && progress.seen === this.seen + 1) this.seen = progress.seen;
+    this.least = Math.max(this.least, progress.seen);
+    // If the app had a decision already, someone may have corrected it since. So load all decisions.
+    if (progress.ignored) this.seen = 0;
+    if (!progress.ignored && progress.seen === this.seen + 1) this.seen = progress.seen;
     else await this.refresh();
   }
 
-  // The previous decision still applies, so load it from the app.
-  refused(problem, changes) {
-    for (const [number] of changes) {
-      this.decided.delete(number);
+  // The previous decisions still apply.
+  refused(problem, numbers) {
+    for (const number of numbers) {
+      if (this.saved.has(number)) this.decided.set(number, this.saved.get(number));
+      else this.decided.delete(number);
       this.rejected.add(number);
       this.forms?.refused(number);
       this.problem = { number, errors: problem.errors || [], detail: problem.detail };
     }
     this.relistIfFiltered();
     this.draw();
-    this.seen = 0;
-    this.refresh();
-    if (changes.length !== 1 || changes[0][0] !== this.deciding || this.deciding !== this.wanted) {
-      const what = changes.length === 1 ? `Item ${changes[0][0] + 1} wasn’t` : `${changes.length} decisions weren’t`;
+    if (numbers.length !== 1 || numbers[0] !== this.deciding || this.deciding !== this.wanted) {
+      const what = numbers.length === 1 ? `Item ${numbers[0] + 1} wasn’t` : `${numbers.length} decisions weren’t`;
       showNotice(`${what} saved. ${problem.errors?.[0]?.reason ?? problem.detail ?? "Try again."}`, null, "error");
     }
   }
@@ -533,8 +536,7 @@ class Review {
   byOthers() {
     // The page can't tell all changes from its summaries, so the list must not sound complete.
     const known = this.changedByOthers.size ? `, including changes to ${nameItems(this.changedByOthers)}` : "";
-    const hasNews = known || this.seen > this.seenAtStart + this.ownEntries;
-    return hasNews ? ` Someone else has saved decisions since you opened this page${known}.` : "";
+    return this.hasNews ? ` Someone else has saved decisions since you opened this page${known}.` : "";
   }
 
   jump(input) {
