@@ -122,6 +122,12 @@ async def test_a_wrapped_line_of_an_argument_cannot_imitate_a_new_one() -> None:
     assert rows == ["SQL: DELETE FROM t -- one ", "  ↳ WHERE id = 7", "  > LIMIT 1"]
 
 
+async def test_an_argument_cannot_imitate_a_wrapped_line() -> None:
+    spec = Parameters(lambda commands: None).spec({"commands": ["ls  # Don't", "↳ ; rm data"]}, ())
+
+    assert "↳" not in format_call(spec.form(), {}, indent=0, width=80)
+
+
 @pytest.mark.parametrize("sql", ["DROP TABLE users" + "\n" * 500, "DROP TABLE users\u3164"], ids=["long", "invisible"])
 async def test_a_tool_call_that_a_terminal_would_hide_can_only_be_declined(service: Service, sql: str) -> None:
     spec: Any = Parameters(lambda sql: None).spec({"sql": sql}, ())

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 from zoneinfo import ZoneInfo
 
 import flyte
@@ -85,6 +85,35 @@ def test_edits_are_validated_and_reported_to_the_model() -> None:
     assert result == 'Refund 1\n\nA person changed these arguments before the tool ran: {"amount": "20.50"}'
     assert bank.paid == [Decimal("20.50")]
     assert [error.field for error in asked[0].errors] == ["value.arguments.amount"] * 2
+
+
+class Mail(BaseModel):
+    kind: Literal["mail"] = "mail"
+
+
+class Sms(BaseModel):
+    kind: Literal["sms"] = "sms"
+    urgent: bool = False
+    signed: bool = False
+    language: Literal["en", "de"] = "en"
+
+
+@pytest.mark.parametrize(
+    ("hint", "value"),
+    [
+        (dict[str, Any], {"admin": True, "pad": [0] * 99_990}),
+        (list[Annotated[Mail | Sms, Field(discriminator="kind")]], [Mail()] * 1_700),
+    ],
+    ids=["values", "fields"],
+)
+def test_an_argument_is_read_only_if_its_form_could_not_be_declined(hint: Any, value: Any) -> None:
+    def send(data: Any) -> str:
+        return "sent"
+
+    send.__annotations__["data"] = hint
+    with answers({"send": declined("No.")}) as asked:
+        assert "wasn't run" in hitl.requires_approval(send)(value)
+    assert asked[0].show == ("Data (read-only)",)
 
 
 def test_an_argument_is_read_only_if_its_limits_are_unknown() -> None:

@@ -537,14 +537,18 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
         shown = form.field(entries)
     except BodyTooLarge:
         raise InvalidValue("It has too many fields and choices for one page.") from None
-    # Browsers also send empty text fields, such as those of the variants that aren't chosen. This is an estimate.
+    # Browsers also send fields without a value, such as those of the variants that aren't chosen. This is an estimate.
     filled = {name for name, _ in entries}
-    inputs = (each for each in shown.walk() if not (each.members or each.rows or each.choices))
-    empty = [(each.name, each.text) for each in inputs if each.name not in filled]
+    inputs = (each for each in shown.walk() if not (each.members or each.rows or each.name in filled))
+    empty = [
+        (each.name, text)
+        for each in inputs
+        for text in ([choice.key for choice in each.choices if choice.is_chosen] if each.choices else [each.text])
+    ]
     if count + len(empty) > MAX_FORM_FIELDS:
         raise InvalidValue(f"It needs {count + len(empty):,} fields. The limit for a form is {MAX_FORM_FIELDS:,}.")
     body = urlencode([(name, text.replace("\n", "\r\n")) for name, text in (*entries, *empty)])
-    size = len(body.replace("~", "%7E")) + _OTHER_BYTES  # Unlike Python, browsers escape a tilde.
+    size = len(body.replace("~", "%7E").replace("%00", "%EF%BF%BD")) + _OTHER_BYTES  # As browsers send them.
     if size > max_bytes:
         raise InvalidValue(
             f"The form would send {size:,} bytes. The limit is {max_bytes:,} (FLYTE_HITL_MAX_BODY_BYTES)."

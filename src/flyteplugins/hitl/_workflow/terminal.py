@@ -128,7 +128,7 @@ def format_call(form: Form, value: JsonValue, indent: int, width: int | None = N
     """
     mark = "\n  > "
     columns = max((width or shutil.get_terminal_size().columns) - indent - len(mark), 10)
-    arguments = (clean(each).split("\n") for each in form.format(value).lines())
+    arguments = (clean(each).replace("↳", r"\u21b3").split("\n") for each in form.format(value).lines())
     return "\n".join(mark.join("\n  ↳ ".join(_wrap(line, columns)) for line in lines) for lines in arguments)
 
 
