@@ -760,6 +760,35 @@ def test_a_decision_that_is_sent_again_does_not_hide_those_of_others(app: LocalA
     expect(page.get_by_role("dialog")).to_contain_text("Someone else")
 
 
+def test_apply_does_not_copy_a_decision_that_the_app_has_ignored(app: LocalApp, page: Page) -> None:
+    request = app.review(["same"] * 2, int, initial=[0, 0])
+    app.open(page, request)
+    ready(page)
+    held, field = hold(page, "**/review/progress"), page.locator("#review-form input[name=value]")
+    field.fill("5")
+    field.press("Enter")
+    wait_until_held(page, held, 1)
+    storage = page.evaluate("({ ...localStorage })")
+    held[0].continue_()
+    heading(page, 2, 2)
+    save_decisions(app, request, {0: 7})
+    page.evaluate("old => Object.assign(localStorage, old)", storage)
+    with page.expect_response("**/items?*"):
+        page.goto(f"{request.form_url}&item=1")
+    wait_until_held(page, held, 2)
+    with page.expect_response("**/items?*"):
+        held[1].continue_()
+    page.unroute("**/review/progress")
+    all_kept(page)
+
+    page.get_by_role("button", name="Apply to similar").click()
+    confirm(page, "Apply")
+
+    expect(page.locator("#review-send")).to_be_focused()
+    all_kept(page)
+    assert app.decisions(request) == {0: 7, 1: 7}
+
+
 def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(2))
     save_decisions(app, request, {0: False})
@@ -792,6 +821,58 @@ def test_one_invalid_decision_does_not_discard_others_from_an_outage(
     all_kept(page)
     assert {number: each["total"] for number, each in app.decisions(request).items()} == {0: 1, 1: 2, 3: 4}
     watched.faults.clear()  # The browser logs each error.
+
+
+def test_an_invalid_correction_does_not_discard_the_decision_before_it(
+    app: LocalApp, page: Page, watched: Watched
+) -> None:
+    request = app.review(INVOICES[:1], Invoice, initial=INVOICES[:1])
+    app.open(page, request)
+    ready(page)
+    page.route("**/review/progress", lambda route: route.fulfill(status=503))
+    for total in ("5", "7 EUR"):
+        page.get_by_label("Total").fill(total)
+        page.get_by_role("button", name="Save and continue").click()
+        expect(page.locator("#review-send")).to_be_focused()
+
+    page.unroute("**/review/progress")
+
+    expect(page.locator("#live")).to_contain_text("Item 1 wasn’t saved")
+    assert app.decisions(request)[0]["total"] == 5
+    watched.faults.clear()  # The browser logs each error.
+
+
+def test_a_correction_counts_after_the_browser_has_gone_back_in_time(app: LocalApp, browser: Browser) -> None:
+    request = app.review(texts(2))
+    with browser.new_context() as context:
+        fast = context.new_page()
+        fast.add_init_script("{ const { now } = Date; Date.now = () => now() + 300_000; }")
+        app.open(fast, request)
+        ready(fast)
+        fast.keyboard.press("y")
+        all_kept(fast)
+        fast.evaluate("localStorage['hitl-device'] = localStorage['hitl-device'].replace(/ .*/, ' 1')")
+        fast.close()
+        page = context.new_page()
+        page.goto(f"{request.form_url}&item=1")
+        ready(page)
+
+        page.keyboard.press("n")
+
+        all_kept(page)
+    assert app.decisions(request) == {0: False}
+
+
+def test_a_local_review_keeps_its_address(app: LocalApp, page: Page) -> None:
+    """Firefox would load the others for thumbnails, even after another user has taken the port."""
+    app.open(page, app.review(texts(2)))
+    ready(page)
+    address = page.url
+
+    page.keyboard.press("y")
+    all_kept(page)
+
+    assert page.url == address
 
 
 def test_the_dialog_names_decisions_that_others_have_changed(app: LocalApp, page: Page) -> None:

@@ -118,7 +118,7 @@ async def save_decisions(
     Args:
         withdrawn: The items that become undecided again.
         copied: The items that get the form of another, so their rows are new.
-        versions: By item. A decision is ignored if `device` has already saved the same version or a higher one.
+        versions: The version of each item's decision. It's ignored if `device` has saved the same or a higher one.
 
     Returns:
         All decisions made so far, and how many were ignored.
@@ -426,6 +426,8 @@ MAX_NONCES = 1_000
 _DEVICES_PER_ITEM = 4
 """After this many other devices have decided on an item, a decision that is sent again counts as a new one."""
 
+_VERSION_BYTES = 10  # A version takes as much memory as this many bytes of decisions.
+
 _CLOSING_NONCE = "deadline"
 
 _CACHED_LOGS = 32
@@ -478,8 +480,11 @@ class ReviewState:
         return self.snapshot_bytes + self.recent_bytes
 
     def last_of_others(self, device: str | None) -> int:
-        """The number of the last entry that wasn't saved by a device, from 1. It is 0 if there is none."""
+        """The number of the last entry that `device` didn't save, from 1. It is 0 if there is none."""
         return self.before_last_device if device and device == self.last_device else self.number
+
+    def last_version(self, device: str | None) -> int:
+        return max((each[device] for each in self.versions.values() if device in each), default=0)
 
     def without_outdated(self, batch: Batch) -> Batch:
         """Leaves out the decisions that their device has already saved or corrected."""
@@ -540,7 +545,8 @@ class ReviewState:
 
 def _size(record: Batch | Snapshot) -> int:
     # One at a time, because `to_json` blocks all threads.
-    return sum(len(to_json(item)) for item in (*record.decided.items(), *record.rows.items(), *record.versions.items()))
+    size = sum(len(to_json(item)) for item in (*record.decided.items(), *record.rows.items()))
+    return size + _VERSION_BYTES * sum(map(len, record.versions.values()))
 
 
 class Progress:

@@ -380,6 +380,7 @@ class ReviewProgress(BaseModel):
     count: int = Field(description="The number of items.")
     seen: int = Field(description="The number of entries in the review's log.")
     last_of_others: int = Field(description="The number of the last entry that `device` didn't save, from 1.")
+    version: int | None = Field(description="The highest version that `device` has saved. `null` if `decided` is.")
     decided: dict[int, str] | None = Field(
         description="The decisions by item number, from 0. Each is the choice as the form sends it, or a short text. "
         "`null` if the log has no more entries than `known`."
@@ -460,6 +461,7 @@ async def progress(
         count=review_of(request).count,
         seen=review_state.number,
         last_of_others=review_state.last_of_others(device),
+        version=None if is_known else await in_thread(review_state.last_version, device),
         decided=None if is_known else await in_thread(_summarize, request, review_state.decided),
     )
 

@@ -95,6 +95,7 @@ class ReviewForms {
   kept(number, entries) {
     const left = this.left.get(number);
     this.inApp.set(number, entries);
+    if (number === this.number) this.markup = null; // The app may have ignored these entries.
     if (left && isTypedIn(left.form, left.saved)) left.isSent = false;
     else this.left.delete(number);
   }

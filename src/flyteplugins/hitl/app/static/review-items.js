@@ -58,11 +58,10 @@ class ReviewItems extends Map {
     const { version } = this;
     const reply = await readFresh(this.addressOf({ start, count: ITEMS_AT_ONCE }));
     if (!reply.ok) throw new Error(String(reply.status));
-    // A slow reply may be older than a decision.
-    const isNew = ({ number }) => version >= (this.changedIn.get(number) ?? 0);
-    const batch = (await reply.json()).items.filter(isNew).map((item) => ({ ...item, version }));
+    const batch = (await reply.json()).items.map((item) => ({ ...item, version }));
     for (const item of batch) {
-      this.set(item.number, item);
+      // A slow reply may be older than a decision.
+      if (version >= (this.changedIn.get(item.number) ?? 0)) this.set(item.number, item);
       this.titles.set(item.number, item.title);
     }
     // Batches overlap, so an item may belong to a newer one by now.

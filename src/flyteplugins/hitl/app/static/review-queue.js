@@ -7,7 +7,7 @@
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
 const MAX_BATCH_FIELDS = 1000; // In a much larger batch, the app stops tracking where rows came from.
-const NOT_STORED = "This browser can’t store them, so keep this page open.";
+const NOT_STORED = "This browser can’t store decisions, so keep this page open.";
 
 // This browser, and the last version that any of its tabs has used.
 class Device {
@@ -20,10 +20,15 @@ class Device {
   load() {
     try {
       const [, id, version] = localStorage.getItem("hitl-device").match(/^([0-9a-f]{12}) (\d{1,15})$/);
-      Object.assign(this, { id, version: Math.max(this.version, Number(version)) });
+      this.id = id;
+      this.continueAfter(Number(version));
     } catch {
       // It's new, or storage is turned off.
     }
+  }
+
+  continueAfter(version) {
+    this.version = Math.max(this.version, version);
   }
 
   nextVersion() {
@@ -44,7 +49,7 @@ class ReviewQueue {
     this.address = address;
     this.on = on;
     this.device = new Device();
-    this.changes = []; // The unsaved ones, oldest first. No two have the same item.
+    this.changes = []; // The unsaved ones, oldest first.
     this.maxBatchSize = Infinity;
     this.failures = 0;
     this.reason = null; // Why the app can't save decisions right now, if it has said so.
@@ -54,7 +59,7 @@ class ReviewQueue {
     this.call = null;
     this.check = null;
     this.prefix = `hitl-review:${queue}:`;
-    for (const change of this.stored()) this.add({ ...change, isStored: true });
+    for (const change of this.stored()) this.changes.push({ ...change, isStored: true });
     addEventListener("pagehide", () => this.sendOnTheWayOut());
     document.addEventListener("visibilitychange", () => { if (document.hidden) this.sendOnTheWayOut(); });
   }
@@ -63,20 +68,12 @@ class ReviewQueue {
   put(items, entries) {
     const change = { version: this.device.nextVersion(), items, entries };
     const isStored = !this.isFinal && tryToStore(this.prefix + change.version, JSON.stringify(change));
-    this.add({ ...change, isStored });
+    this.changes.push({ ...change, isStored });
     // In case the reviewer leaves right away. See `sendOnTheWayOut`.
     if (connection.isDirect && !connection.isLost) this.check ??= connection.check().catch(() => {}).finally(() => { this.check = null; });
     this.report();
     clearTimeout(this.timer);
     this.timer = setTimeout(() => this.flush(), SEND_AFTER_MS);
-  }
-
-  add(change) {
-    const items = new Set(change.items);
-    const overlapping = this.changes.filter((each) => each.items.some((number) => items.has(number)));
-    for (const each of overlapping) each.items = each.items.filter((number) => !items.has(number));
-    this.remove(overlapping.filter((each) => !each.items.length));
-    this.changes.push(change);
   }
 
   remove(changes) {
@@ -115,7 +112,8 @@ class ReviewQueue {
       const result = (await reply.json().catch(() => null)) ?? {};
       if (reply.status === 409 || reply.status === 410) return this.close(result.outcome);
       const isSaved = reply.ok && result.seen !== undefined; // Otherwise, it's a proxy's page.
-      if (!isSaved && ![400, 413, 422].includes(reply.status)) return this.tryAgainLater(reply.status === 429 ? result.detail : null);
+      const isRejected = [400, 413, 422].includes(reply.status);
+      if (!isSaved && !isRejected) return this.tryAgainLater([401, 403, 429].includes(reply.status) ? result.detail : null);
       this.failures = 0;
       this.reason = null;
       if (isSaved) {
@@ -130,10 +128,18 @@ class ReviewQueue {
     return undefined;
   }
 
+  // A correction goes into a later batch, so that the earlier decision counts if the app rejects it.
   nextBatch() {
+    const batch = [];
+    const items = new Set();
     let fields = 0;
-    const fits = ({ entries }, index) => (fields += entries?.length ?? 1) <= MAX_BATCH_FIELDS || index === 0;
-    return this.changes.slice(0, this.maxBatchSize).filter(fits).map((change) => ({ ...change }));
+    for (const change of this.changes.slice(0, this.maxBatchSize)) {
+      fields += change.entries?.length ?? 1;
+      if (batch.length && (fields > MAX_BATCH_FIELDS || change.items.some((number) => items.has(number)))) break;
+      batch.push(change);
+      for (const number of change.items) items.add(number);
+    }
+    return batch;
   }
 
   // The app saves all of a batch or nothing. If it doesn't say which item is wrong, smaller batches will tell.
@@ -141,10 +147,11 @@ class ReviewQueue {
     const named = new Set((problem.errors ?? []).map(({ field }) => parseInt(field, 10)));
     const wrong = batch.filter(({ items }) => batch.length === 1 || items.some((number) => named.has(number)));
     if (!wrong.length) this.maxBatchSize = Math.floor(batch.length / 2);
+    this.remove(wrong);
     // The reviewer may have corrected some of them in the meantime.
-    const rejected = this.changes.filter((change) => wrong.some(({ version }) => version === change.version));
-    this.remove(rejected);
-    if (rejected.length) this.on.refused(problem, rejected.flatMap(({ items }) => items));
+    const { pending } = this;
+    const numbers = wrong.flatMap(({ items }) => items).filter((number) => !pending.has(number));
+    if (numbers.length) this.on.refused(problem, numbers);
   }
 
   message(batch, keepalive = false) {

@@ -164,6 +164,7 @@ class Review {
     const before = this.decided;
     this.knowsDecisions = true;
     this.seen = this.least = progress.seen;
+    this.queue.device.continueAfter(progress.version);
     this.hasNews = progress.last_of_others > this.seenAtStart;
     this.saved = new Map(Object.entries(progress.decided).map(([number, text]) => [Number(number), text]));
     this.decided = new Map(this.saved);
@@ -233,6 +234,8 @@ class Review {
   }
 
   keepInAddress() {
+    // Firefox may load a new address much later for a thumbnail, when another user has taken the port.
+    if (IS_LOCAL) return;
     const url = new URL(location.href);
     url.searchParams.set("item", this.number + 1);
     history.replaceState(null, "", url);
@@ -450,7 +453,7 @@ class Review {
     if (!rest.length) return showNotice(NOTHING_SIMILAR);
     const entries = this.isChoice ? this.decision : [...this.decision, ["copied", ""]];
     const words = this.isChoice ? `“${this.labelOf(this.decided.get(number))}”` : "this decision";
-    const more = rest.length === 1 ? "1 more item" : `${rest.length.toLocaleString("en")} more items`;
+    const more = countOf(rest.length, "more item");
     const fields = this.isChoice ? "" : " All fields are copied, not just the ones you changed.";
     if (!(await askFirst(`Apply ${words} to ${more} like this one?${fields}`, "Apply"))) return undefined;
     this.remember(rest, null);
@@ -519,7 +522,7 @@ class Review {
       showNotice(undecidedText(left, this.count));
       return next === null ? undefined : this.show(next);
     }
-    const what = left ? `${this.decided.size.toLocaleString("en")} decisions, with ${left.toLocaleString("en")} items undecided` : `all ${this.count.toLocaleString("en")} decisions`;
+    const what = left ? `${countOf(this.decided.size, "decision")}, with ${countOf(left, "item")} undecided` : `${this.count === 1 ? "" : "all "}${countOf(this.count, "decision")}`;
     if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}${this.byOthers()}`, "Submit"))) return undefined;
     if (!(await connection.check().catch(() => null))) return showNotice(NOT_SUBMITTED, null, "error");
     if (!this.queue.isEmpty) return showNotice("The review wasn’t submitted, because your last decision isn’t saved yet. Submit it again.", null, "error");
@@ -536,7 +539,7 @@ class Review {
   byOthers() {
     // The page can't tell all changes from its summaries, so the list must not sound complete.
     const known = this.changedByOthers.size ? `, including changes to ${nameItems(this.changedByOthers)}` : "";
-    return this.hasNews ? ` Someone else has saved decisions since you opened this page${known}.` : "";
+    return known || this.hasNews ? ` Someone else has saved decisions since you opened this page${known}.` : "";
   }
 
   jump(input) {
@@ -565,6 +568,10 @@ class Review {
   relistIfFiltered() {
     if (document.getElementById("review-only").checked) this.relist();
   }
+}
+
+function countOf(count, noun) {
+  return `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 function nameItems(numbers) {
