@@ -266,6 +266,12 @@ def test_typed_dicts_keep_their_config_and_validators(data_type: Any) -> None:
         form.get({"payee": "Ana", "amount": 101})
 
 
+def test_rows_with_different_keys_do_not_get_a_field_for_every_key() -> None:
+    rows = [{f"key {number}": date(2026, 1, 1) if number % 2 else 0} for number in range(100)]
+
+    assert infer_type(rows) == list[dict[str, int | date]]
+
+
 @pytest.mark.parametrize("marker", [typing_extensions.NotRequired, typing_extensions.Required])
 def test_a_marked_member_can_be_a_typed_dict(marker: Any) -> None:
     typed_dict: Any = typing_extensions.TypedDict

@@ -93,7 +93,10 @@ def _type_of_dicts(values: Sequence[dict[Any, Any]]) -> Any:
     parts = [part for value in values for part in value.values()]
     if not names:
         return dict
-    if len({_kind_of(as_python(part)) for part in parts}) == 1 or not all(type(name) is str for name in names):
+    # With a field for every key in every row, the form would grow quadratically.
+    is_sparse = len(values) * len(names) > 20 * len(parts)
+    is_uniform = len({_kind_of(as_python(part)) for part in parts}) == 1
+    if is_sparse or is_uniform or not all(type(name) is str for name in names):
         return dict[_type_of_all(list(names)), _type_of_all(parts)]  # type: ignore[misc]
     members = {name: _type_of_all([value[name] for value in values if name in value]) for name in names}
     optional = {name for name in names if not all(name in value for value in values)}
