@@ -237,6 +237,27 @@ def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: P
     expect(page.locator(".review-kept")).to_have_text("Decided: Reject")
 
 
+def test_a_correction_is_sent_when_the_tab_is_closed(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(3))
+    app.open(page, request)
+    ready(page)
+    held = hold(page, "**/review/progress")
+    for key, number in zip("yunn", (2, 1, 2, 3), strict=True):
+        page.keyboard.press(key)
+        heading(page, number, 3)
+    wait_until_held(page, held, 1)  # The queue is now stuck on the first decision.
+    page.route("**/review/progress", lambda route: route.continue_())
+
+    page.evaluate("connection.check().then(() => dispatchEvent(new Event('pagehide')))")
+
+    for _ in range(200):
+        if (saved := app.decisions(request)) == {0: False, 1: False}:
+            break
+        page.wait_for_timeout(100)
+    held[0].continue_()
+    assert saved == {0: False, 1: False}
+
+
 def test_a_review_on_a_cluster_saves_its_decisions_when_the_app_is_back(browser: Browser, app: LocalApp) -> None:
     request = app.review(texts(3))
     with browser.new_page() as page:
@@ -473,6 +494,7 @@ def test_an_old_tab_does_not_bring_back_a_decision_that_was_corrected(app: Local
         old.route("**/review/progress", lambda route: route.fulfill(status=503))
         old.keyboard.press("y")
         expect(old.locator(".review-saved")).to_contain_text("Offline")
+        storage = old.evaluate("({ ...localStorage })")
         app.end_run(first)
         second = app.review(texts(3))
         new.goto(f"{app.link(second).url}&item=1")
@@ -482,6 +504,7 @@ def test_an_old_tab_does_not_bring_back_a_decision_that_was_corrected(app: Local
         app.end_run(second)
         old.evaluate("dispatchEvent(new Event('pagehide'))")
         old.close()
+        new.evaluate("old => Object.assign(localStorage, old)", storage)  # As after a full disk.
 
         third = app.review(texts(3))
         app.open(new, third)
@@ -517,6 +540,7 @@ def test_undo_restores_the_decision_from_before_a_rejected_one(app: LocalApp, pa
     page.get_by_label("Total").fill("7 EUR")
     page.get_by_role("button", name="Save and continue").click()
     expect(page.get_by_text("This decision wasn’t saved")).to_be_visible()
+    expect(page.locator("[aria-invalid] + .field-error")).to_contain_text("number")
     page.get_by_label("Total").fill("7")
     page.get_by_role("button", name="Save and continue").click()
     heading(page, 2, 2)
@@ -627,6 +651,19 @@ def test_undo_restores_a_decision_that_was_saved_while_someone_typed(
     heading(page, 1, 2)
     assert app.decisions(request) == {0: 5}
     watched.faults.clear()  # The browser logs each 503.
+
+
+def test_the_browser_asks_before_it_discards_what_was_typed(app: LocalApp, page: Page) -> None:
+    app.open(page, app.review(texts(2), int))
+    ready(page)
+    asks = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))"
+
+    page.locator("#review-form input[name=value]").fill("5")
+    assert page.evaluate(asks)
+
+    page.keyboard.press("Enter")
+    heading(page, 2, 2)
+    assert not page.evaluate(asks)
 
 
 def test_the_next_item_scrolls_into_view(app: LocalApp, page: Page) -> None:
@@ -863,8 +900,20 @@ def test_a_correction_counts_after_the_browser_has_gone_back_in_time(app: LocalA
     assert app.decisions(request) == {0: False}
 
 
+def test_a_review_on_a_cluster_stays_on_its_item_after_a_reload(app: LocalApp, browser: Browser) -> None:
+    with browser.new_page() as page:
+        page.goto(app.review(texts(2)).form_url.replace("127.0.0.1", "hitl.localhost"))
+        ready(page)
+        page.keyboard.press("j")
+        page.wait_for_url(re.compile("item=2"))
+
+        page.reload()
+
+        heading(page, 2, 2)
+
+
 def test_a_local_review_keeps_its_address(app: LocalApp, page: Page) -> None:
-    """Firefox would load the others for thumbnails, even after another user has taken the port."""
+    """Firefox would reload each item's address for thumbnails, even after another user has taken the port."""
     app.open(page, app.review(texts(2)))
     ready(page)
     address = page.url

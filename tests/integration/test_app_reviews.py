@@ -97,6 +97,19 @@ def test_a_device_can_send_its_decisions_again_in_any_order(site: Site) -> None:
     assert read_progress(site, link, device=bob)["last_of_others"] == 73
 
 
+def test_an_outdated_withdrawal_makes_no_room_for_more_decisions(site: Site) -> None:
+    link = ask(site, 200, str, max_characters=50_000)
+    body: dict[str, Any] = {"request_id": link.request_id, "token": link.token, "device": "a" * 12}
+    body["versions"] = [[number, 1] for number in range(200)]
+
+    def status(items: range, withdrawn: range) -> int:
+        changes = {"decisions": [{"items": [*items], "value": "x" * 50_000}], "withdrawn": [*withdrawn]}
+        return site.client.post("/review/progress", json=body | changes).status_code
+
+    assert status(range(100), withdrawn=range(0)) == 200
+    assert status(range(100, 200), withdrawn=range(100)) == 422
+
+
 def test_the_origins_of_rows_do_not_count_toward_the_limit_for_decisions(site: Site) -> None:
     link = ask(site, 4000, list[tuple[int]])
     entries = [("value", str(row)) for row in range(60)] + [(f"value.{row}.0", "1") for row in range(60)]

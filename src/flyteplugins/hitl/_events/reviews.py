@@ -118,7 +118,8 @@ async def save_decisions(
     Args:
         withdrawn: The items that become undecided again.
         copied: The items that get the form of another, so their rows are new.
-        versions: The version of each item's decision. It's ignored if `device` has saved the same or a higher one.
+        versions: The version of each item's decision. A decision is ignored if `device` has already saved the same
+            version or a higher one.
 
     Returns:
         All decisions made so far, and how many were ignored.
@@ -139,8 +140,7 @@ async def save_decisions(
         responder=responder,
         made_at=service.clock.now(),
     )
-    batch = await in_thread(_within_limits, request, await service.progress.review_state(request.request_id), batch)
-    state, ignored = await service.progress.add(request.request_id, batch)
+    state, ignored = await service.progress.add(request.request_id, batch, review_of(request).count)
     # If the review was closed meanwhile, these decisions may not be part of the outcome, so don't confirm them.
     submitting = await service.store.read(_submitting_path(request.request_id), Submitting)
     latest = await service.latest_check(request)
@@ -272,9 +272,9 @@ def can_be_saved(decisions: Iterable[object], count: int) -> bool:
     return True
 
 
-def _within_limits(request: Request, state: ReviewState, batch: Batch) -> Batch:
+def _within_limits(state: ReviewState, batch: Batch, item_count: int) -> Batch:
     """Rejects a batch that is too large. If only its rows are, it goes without them, like an answer in JSON."""
-    if not can_be_saved(state.decided_after(batch).values(), review_of(request).count):
+    if not can_be_saved(state.decided_after(batch).values(), item_count):
         reason = f"All decisions together are too long. {DECISION_LIMITS} Shorten some of them."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
     sizes = accumulate(len(to_json(rows)) for rows in state.rows_after(batch).values())
@@ -600,8 +600,12 @@ class Progress:
         state, _ = await self.add(request_id, Batch(nonce=_CLOSING_NONCE, made_at=now))
         return state
 
-    async def add(self, request_id: str, batch: Batch) -> tuple[ReviewState, int]:
-        """Adds a batch unless it was added before. Returns the result, and the number of outdated decisions."""
+    async def add(self, request_id: str, batch: Batch, item_count: int = 0) -> tuple[ReviewState, int]:
+        """Adds a batch unless it was added before. Returns the result, and the number of outdated decisions.
+
+        Raises:
+            InvalidAnswer: All decisions together would be too long for a review of `item_count` items.
+        """
         state, count = await self.review_state(request_id), len(batch.versions)
         while batch.nonce not in state.nonces:
             if count:
@@ -611,6 +615,8 @@ class Progress:
             if _CLOSING_NONCE in state.nonces:
                 raise DeadlinePassed("The deadline has passed, so these decisions weren't saved.", None)
             if batch.nonce != _CLOSING_NONCE:
+                # Only now, because an outdated withdrawal makes no room.
+                batch = await in_thread(_within_limits, state, batch, item_count)
                 await self._store.backend.check_room(f"progress/{request_id}")
             # If another writer was faster, this returns its batch, and ours takes the next number.
             added, _ = await self._store.create(_batch_path(request_id, state.number), batch)

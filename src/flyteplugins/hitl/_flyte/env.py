@@ -104,7 +104,7 @@ def _is_own_wheel(file: Path) -> bool:
     if os.name != "posix":
         return True
     paths = (file, *file.parents)
-    # In a private folder, it's the owner who chose to share the file, such as with a team.
+    # Outside of folders like /tmp, the owner chose to share the file, such as with a team.
     is_public = any(each.stat().st_mode & stat.S_IWOTH for each in paths)
     return all(each.lstat().st_uid in owners for each in paths) and not (is_public and is_writable_by_others(file))
 

@@ -94,7 +94,7 @@ def _type_of_dicts(values: Sequence[dict[Any, Any]]) -> Any:
     if not names:
         return dict
     # With a field for every key in every row, the form would grow quadratically.
-    is_sparse = len(values) * len(names) > 20 * len(parts)
+    is_sparse = len(values) * len(names) > max(20 * len(parts), 1_000)
     is_uniform = len({_kind_of(as_python(part)) for part in parts}) == 1
     if is_sparse or is_uniform or not all(type(name) is str for name in names):
         return dict[_type_of_all(list(names)), _type_of_all(parts)]  # type: ignore[misc]

@@ -380,7 +380,7 @@ class ReviewProgress(BaseModel):
     count: int = Field(description="The number of items.")
     seen: int = Field(description="The number of entries in the review's log.")
     last_of_others: int = Field(description="The number of the last entry that `device` didn't save, from 1.")
-    version: int | None = Field(description="The highest version that `device` has saved. `null` if `decided` is.")
+    version: int | None = Field(description="The highest version that `device` has saved. Only sent with `decided`.")
     decided: dict[int, str] | None = Field(
         description="The decisions by item number, from 0. Each is the choice as the form sends it, or a short text. "
         "`null` if the log has no more entries than `known`."

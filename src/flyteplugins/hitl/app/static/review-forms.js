@@ -140,7 +140,8 @@ function areSame(one, other) {
 
 // Shows validation errors in a form.
 function showProblem(form, { errors, detail }, takesFocus) {
-  form.querySelector(".notice")?.remove();
+  for (const old of form.querySelectorAll(".notice-error, .review-error")) old.remove();
+  for (const input of form.querySelectorAll("[aria-invalid]")) input.removeAttribute("aria-invalid");
   const notice = document.createElement("div");
   notice.className = "notice notice-error";
   notice.setAttribute("role", "alert");
@@ -150,7 +151,9 @@ function showProblem(form, { errors, detail }, takesFocus) {
   for (const error of errors.length ? errors : [{ field: "", reason: detail }]) {
     const path = error.field.replace(/^\d+\./, "");
     const input = document.getElementById(path);
-    if (input) input.setAttribute("aria-invalid", "true");
+    input?.setAttribute("aria-invalid", "true");
+    // On a phone, the list may be out of view.
+    if (path !== "value") input?.after(Object.assign(document.createElement("p"), { className: "field-error review-error", textContent: error.reason }));
     const label = path.replace(/^value\.?/, "");
     const line = document.createElement("li");
     line.textContent = label ? `${label}: ${error.reason}` : error.reason;

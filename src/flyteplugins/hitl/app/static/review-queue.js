@@ -6,6 +6,7 @@
 
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
+const BATCHES_ON_THE_WAY_OUT = 10;
 const MAX_BATCH_FIELDS = 1000; // In a much larger batch, the app stops tracking where rows came from.
 const NOT_STORED = "This browser can’t store decisions, so keep this page open.";
 
@@ -73,7 +74,8 @@ class ReviewQueue {
     if (connection.isDirect && !connection.isLost) this.check ??= connection.check().catch(() => {}).finally(() => { this.check = null; });
     this.report();
     clearTimeout(this.timer);
-    this.timer = setTimeout(() => this.flush(), SEND_AFTER_MS);
+    // A change to many items may be too large to send on the way out.
+    this.timer = setTimeout(() => this.flush(), items.length > 1 ? 0 : SEND_AFTER_MS);
   }
 
   remove(changes) {
@@ -129,11 +131,11 @@ class ReviewQueue {
   }
 
   // A correction goes into a later batch, so that the earlier decision counts if the app rejects it.
-  nextBatch() {
+  nextBatch(changes = this.changes) {
     const batch = [];
     const items = new Set();
     let fields = 0;
-    for (const change of this.changes.slice(0, this.maxBatchSize)) {
+    for (const change of changes.slice(0, this.maxBatchSize)) {
       fields += change.entries?.length ?? 1;
       if (batch.length && (fields > MAX_BATCH_FIELDS || change.items.some((number) => items.has(number)))) break;
       batch.push(change);
@@ -142,7 +144,7 @@ class ReviewQueue {
     return batch;
   }
 
-  // The app saves all of a batch or nothing. If it doesn't say which item is wrong, smaller batches will tell.
+  // The app saves all of a batch or nothing. If it doesn't say which item is wrong, retry in smaller batches.
   dropRejected(batch, problem) {
     const named = new Set((problem.errors ?? []).map(({ field }) => parseInt(field, 10)));
     const wrong = batch.filter(({ items }) => batch.length === 1 || items.some((number) => named.has(number)));
@@ -189,7 +191,13 @@ class ReviewQueue {
   }
 
   sendOnTheWayOut() {
-    if (!this.isClosed && !this.isEmpty && connection.isFresh) fetch(this.address, this.message(this.nextBatch(), true)).catch(() => {});
+    if (this.isClosed || !connection.isFresh) return;
+    let rest = this.changes;
+    for (let count = 0; rest.length && count < BATCHES_ON_THE_WAY_OUT; count += 1) {
+      const batch = this.nextBatch(rest);
+      fetch(this.address, this.message(batch, true)).catch(() => {});
+      rest = rest.slice(batch.length);
+    }
   }
 
   // The changes in the browser's storage, oldest first. They include those of other tabs, which may be closed.

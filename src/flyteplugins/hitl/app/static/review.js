@@ -3,6 +3,7 @@
 
 const REFRESH_EVERY_MS = 4000;
 const AWAY = "The app can’t be reached. You can continue: your decisions stay on this device until the app is back.";
+const DECIDE_FIRST = "This item is undecided. Go to a decided item to apply its decision to similar ones.";
 const SAVE_FIRST = "Save this item first, and then apply it to similar items.";
 const NOTHING_SIMILAR = "There are no similar items that are undecided and unchanged.";
 const NOT_SUBMITTED = "The review wasn’t submitted, because the app couldn’t be reached. Nothing is lost. Submit it again.";
@@ -25,7 +26,7 @@ class Review {
       return url;
     };
     this.decided = new Map();
-    this.saved = new Map(); // The same without the unsaved decisions.
+    this.saved = new Map(); // The decisions that the app has saved.
     this.rejected = new Set();
     // What others did since the page was opened.
     this.hasNews = false;
@@ -35,6 +36,7 @@ class Review {
     this.undoStack = [];
     this.isUndoing = false;
     this.isSubmitting = false;
+    this.isDone = false; // Whether the review is submitted or closed, so that leaving loses nothing.
     this.lastSave = { number: null, at: 0, shownAt: 0, repeatedAt: 0 };
     this.actions = 0; // Counts what the reviewer does. See `isIdleDuring`.
     this.body = document.getElementById("review-body");
@@ -108,6 +110,9 @@ class Review {
       event.preventDefault();
       this.show(Number(link.dataset.item) - 1);
     });
+    addEventListener("beforeunload", (event) => {
+      if (!this.isDone && this.forms?.typed().length) event.preventDefault();
+    });
     document.addEventListener("keydown", (event) => pressKey(this, event));
     for (const kind of ["pointerdown", "input"]) {
       document.addEventListener(kind, (event) => {
@@ -155,6 +160,7 @@ class Review {
 
   showClosed() {
     const { isClosed, isFinal } = this.queue;
+    this.isDone = true;
     const rest = isFinal ? "Your last decisions may not be part of it." : "If it’s asked again, open it in this browser to save your last decisions.";
     showNotice(isClosed ? `This review was closed. ${rest}` : "This review was just closed.", linkToOutcome());
   }
@@ -187,7 +193,7 @@ class Review {
   }
 
   note(number, entries) {
-    if ([SAVE_FIRST, NOTHING_SIMILAR].includes(document.getElementById("live").textContent)) hideNotice();
+    if ([DECIDE_FIRST, SAVE_FIRST, NOTHING_SIMILAR].includes(document.getElementById("live").textContent)) hideNotice();
     if (this.rejected.delete(number) && !this.rejected.size) hideNotice();
     this.changedByOthers.delete(number);
     if (!this.isChoice) this.withOwnSummary.add(number); // The app words it differently.
@@ -234,7 +240,7 @@ class Review {
   }
 
   keepInAddress() {
-    // Firefox may load a new address much later for a thumbnail, when another user has taken the port.
+    // Firefox reloads visited addresses later for thumbnails. By then, another user may have the port.
     if (IS_LOCAL) return;
     const url = new URL(location.href);
     url.searchParams.set("item", this.number + 1);
@@ -371,7 +377,7 @@ class Review {
   get decision() {
     if (!this.decided.has(this.number)) return null;
     if (!this.forms) return [["value", this.decided.get(this.number)]];
-    return this.queue.pending.get(this.number) ?? this.forms.inApp.get(this.number);
+    return this.queue.pending.get(this.number) ?? this.forms.inApp.get(this.number) ?? this.forms.saved;
   }
 
   put(numbers, entries) {
@@ -441,7 +447,7 @@ class Review {
   async applyToRest() {
     if (this.isMoving) return undefined;
     const number = this.number;
-    if (!this.decided.has(number)) return announce("Decide on this item first.");
+    if (!this.decided.has(number)) return showNotice(DECIDE_FIRST);
     if (this.forms?.isTyped(number)) return showNotice(SAVE_FIRST);
     // Load the decisions first. Otherwise, saved ones could look undecided, and be replaced.
     const search = this.refresh().then(() => (this.isAway ? null : this.similarTo(number))).catch(() => null);
@@ -526,6 +532,7 @@ class Review {
     if (!(await askFirst(`Submit ${what}? The workflow continues with them.${this.leftOut()}${this.byOthers()}`, "Submit"))) return undefined;
     if (!(await connection.check().catch(() => null))) return showNotice(NOT_SUBMITTED, null, "error");
     if (!this.queue.isEmpty) return showNotice("The review wasn’t submitted, because your last decision isn’t saved yet. Submit it again.", null, "error");
+    this.isDone = true;
     form.elements.seen.value = seen;
     form.setAttribute("aria-busy", "true");
     return form.submit();
