@@ -192,6 +192,42 @@ def test_an_unsaved_decision_never_overwrites_a_correction_in_another_window(app
         expect(first.get_by_role("button", name="Item 1 Reject")).to_be_visible()
 
 
+def test_submitting_includes_the_unsaved_correction_of_a_closed_tab(app: LocalApp, browser: Browser) -> None:
+    request = app.review(texts(1))
+    save_decisions(app, request, {0: True})
+    with browser.new_context() as context:
+        kept, closed = context.new_page(), context.new_page()
+        for page in (kept, closed):
+            app.open(page, request)
+            ready(page)
+        closed.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
+        closed.keyboard.press("n")
+        expect(closed.locator(".review-saved")).to_contain_text("Offline")
+        closed.close()
+
+        kept.locator("#review-send").click()
+        confirm(kept, "Submit")
+
+        expect(accepted(kept)).to_be_visible()
+    assert app.value(request) == [False]
+
+
+def test_a_late_reply_does_not_hide_a_correction_by_someone_else(app: LocalApp, page: Page) -> None:
+    request = app.review(texts(2))
+    app.open(page, request)
+    ready(page)
+    held = hold(page, "**/review/progress")
+    page.keyboard.press("n")
+    wait_until_held(page, held, 1)
+    reply = held[0].fetch()
+    save_decisions(app, request, {0: True, 1: True})
+    expect(page.locator("#review-decided")).to_have_text("2")
+
+    held[0].fulfill(response=reply)
+
+    expect(page.get_by_role("button", name="Item 0 Approve")).to_be_visible()
+
+
 def test_reloads_during_an_outage_do_not_multiply_unsaved_decisions(app: LocalApp, browser: Browser) -> None:
     request = app.review(texts(3))
     queues = "Object.keys(localStorage).filter(name => name.startsWith('hitl-review:'))"
@@ -245,7 +281,7 @@ def test_a_correction_is_sent_when_the_tab_is_closed(app: LocalApp, page: Page) 
     for key, number in zip("yunn", (2, 1, 2, 3), strict=True):
         page.keyboard.press(key)
         heading(page, number, 3)
-    wait_until_held(page, held, 1)  # The queue is now stuck on the first decision.
+    wait_until_held(page, held, 1)
     page.route("**/review/progress", lambda route: route.continue_())
 
     page.evaluate("connection.check().then(() => dispatchEvent(new Event('pagehide')))")
@@ -875,6 +911,7 @@ def test_an_invalid_correction_does_not_discard_the_decision_before_it(
     page.unroute("**/review/progress")
 
     expect(page.locator("#live")).to_contain_text("Item 1 wasn’t saved")
+    all_kept(page)
     assert app.decisions(request)[0]["total"] == 5
     watched.faults.clear()  # The browser logs each error.
 

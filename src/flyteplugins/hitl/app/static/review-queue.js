@@ -6,7 +6,6 @@
 
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
-const BATCHES_ON_THE_WAY_OUT = 10;
 const MAX_BATCH_FIELDS = 1000; // In a much larger batch, the app stops tracking where rows came from.
 const NOT_STORED = "This browser can’t store decisions, so keep this page open.";
 
@@ -50,7 +49,7 @@ class ReviewQueue {
     this.address = address;
     this.on = on;
     this.device = new Device();
-    this.changes = []; // The unsaved ones, oldest first.
+    this.changes = []; // The unsaved ones, oldest first. A corrected one stays, in case the app rejects the correction.
     this.maxBatchSize = Infinity;
     this.failures = 0;
     this.reason = null; // Why the app can't save decisions right now, if it has said so.
@@ -60,7 +59,6 @@ class ReviewQueue {
     this.call = null;
     this.check = null;
     this.prefix = `hitl-review:${queue}:`;
-    for (const change of this.stored()) this.changes.push({ ...change, isStored: true });
     addEventListener("pagehide", () => this.sendOnTheWayOut());
     document.addEventListener("visibilitychange", () => { if (document.hidden) this.sendOnTheWayOut(); });
   }
@@ -78,10 +76,13 @@ class ReviewQueue {
     this.timer = setTimeout(() => this.flush(), items.length > 1 ? 0 : SEND_AFTER_MS);
   }
 
-  remove(changes) {
-    const versions = new Set(changes.map(({ version }) => version));
-    if (versions.size) this.changes = this.changes.filter(({ version }) => !versions.has(version));
-    for (const version of versions) tryToStore(this.prefix + version, null);
+  // Removes the decisions for which `isDone(item, version)` is true.
+  remove(isDone) {
+    for (const change of this.changes) {
+      change.items = change.items.filter((number) => !isDone(number, change.version));
+      if (!change.items.length) tryToStore(this.prefix + change.version, null);
+    }
+    this.changes = this.changes.filter(({ items }) => items.length);
   }
 
   // The entries of the unsaved decisions, by item.
@@ -119,7 +120,8 @@ class ReviewQueue {
       this.failures = 0;
       this.reason = null;
       if (isSaved) {
-        this.remove(batch);
+        const saved = versionsOf(batch);
+        this.remove((number, version) => version <= saved.get(number));
         await this.on.kept(result, byItem(batch));
       } else {
         this.dropRejected(batch, result);
@@ -130,16 +132,17 @@ class ReviewQueue {
     return undefined;
   }
 
-  // A correction goes into a later batch, so that the earlier decision counts if the app rejects it.
-  nextBatch(changes = this.changes) {
+  // Only the latest decision on each item is sent, so that a mistake never arrives without its correction.
+  nextBatch() {
+    const latest = versionsOf(this.changes);
     const batch = [];
-    const items = new Set();
     let fields = 0;
-    for (const change of changes.slice(0, this.maxBatchSize)) {
+    for (const change of this.changes) {
+      const items = change.items.filter((number) => latest.get(number) === change.version);
+      if (!items.length) continue;
       fields += change.entries?.length ?? 1;
-      if (batch.length && (fields > MAX_BATCH_FIELDS || change.items.some((number) => items.has(number)))) break;
-      batch.push(change);
-      for (const number of change.items) items.add(number);
+      if (batch.length && (fields > MAX_BATCH_FIELDS || batch.length >= this.maxBatchSize)) break;
+      batch.push({ ...change, items });
     }
     return batch;
   }
@@ -149,10 +152,10 @@ class ReviewQueue {
     const named = new Set((problem.errors ?? []).map(({ field }) => parseInt(field, 10)));
     const wrong = batch.filter(({ items }) => batch.length === 1 || items.some((number) => named.has(number)));
     if (!wrong.length) this.maxBatchSize = Math.floor(batch.length / 2);
-    this.remove(wrong);
+    const [rejected, latest] = [versionsOf(wrong), versionsOf(this.changes)];
+    this.remove((number, version) => version === rejected.get(number));
     // The reviewer may have corrected some of them in the meantime.
-    const { pending } = this;
-    const numbers = wrong.flatMap(({ items }) => items).filter((number) => !pending.has(number));
+    const numbers = [...rejected.keys()].filter((number) => latest.get(number) === rejected.get(number));
     if (numbers.length) this.on.refused(problem, numbers);
   }
 
@@ -167,7 +170,7 @@ class ReviewQueue {
       decisions,
       withdrawn: batch.flatMap(({ items, entries }) => (entries ? [] : items)),
       device: this.device.id,
-      versions: batch.flatMap(({ items, version }) => items.map((number) => [number, version])),
+      versions: [...versionsOf(batch)],
     };
     return { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), keepalive };
   }
@@ -185,29 +188,36 @@ class ReviewQueue {
   close(outcome) {
     this.isClosed = true;
     this.isFinal = outcome?.channel !== "run_ended" && outcome?.status !== "replaced";
-    if (this.isFinal) for (const { version } of this.stored()) tryToStore(this.prefix + version, null);
+    if (this.isFinal) for (const name of this.storedNames()) tryToStore(name, null);
     this.report();
     this.on.closed();
   }
 
   sendOnTheWayOut() {
-    if (this.isClosed || !connection.isFresh) return;
-    let rest = this.changes;
-    for (let count = 0; rest.length && count < BATCHES_ON_THE_WAY_OUT; count += 1) {
-      const batch = this.nextBatch(rest);
-      fetch(this.address, this.message(batch, true)).catch(() => {});
-      rest = rest.slice(batch.length);
-    }
+    if (!this.isClosed && !this.isEmpty && connection.isFresh) fetch(this.address, this.message(this.nextBatch(), true)).catch(() => {});
   }
 
-  // The changes in the browser's storage, oldest first. They include those of other tabs, which may be closed.
-  stored() {
+  // Adds the unsaved changes of other tabs, because those may be closed. Returns whether there were any.
+  takeOver() {
+    const { length } = this.changes;
+    const known = new Set(this.changes.map(({ version }) => this.prefix + version));
     try {
-      const names = Object.keys(localStorage).filter((name) => name.startsWith(this.prefix));
-      const changes = names.map((name) => JSON.parse(localStorage.getItem(name))).filter((change) => change?.items);
-      return changes.sort((one, other) => one.version - other.version);
+      for (const name of this.storedNames()) {
+        const change = !known.has(name) && JSON.parse(localStorage.getItem(name));
+        if (change?.items) this.changes.push({ ...change, isStored: true });
+      }
     } catch {
-      return [];
+      // Another program has written there.
+    }
+    this.changes.sort((one, other) => one.version - other.version);
+    return this.changes.length > length;
+  }
+
+  storedNames() {
+    try {
+      return Object.keys(localStorage).filter((name) => name.startsWith(this.prefix));
+    } catch {
+      return []; // Storage is turned off.
     }
   }
 
@@ -220,6 +230,11 @@ class ReviewQueue {
 
 function byItem(changes) {
   return changes.flatMap(({ items, entries }) => items.map((number) => [number, entries]));
+}
+
+// The version of the last change to each item.
+function versionsOf(changes) {
+  return new Map(changes.flatMap(({ items, version }) => items.map((number) => [number, version])));
 }
 
 // Stores a text, or removes it if it's null. Returns false if the browser's storage is full or turned off.

@@ -61,7 +61,7 @@ class Review {
     for (const id of ["review-tools", "review-side"]) document.getElementById(id).hidden = false;
     document.body.classList.add("review-live");
     this.listen();
-    for (const [number, entries] of this.queue.pending) this.note(number, entries);
+    this.takeOver();
     this.relist();
     await this.refresh();
     this.queue.flush();
@@ -70,8 +70,19 @@ class Review {
     // Poll one request at a time. On a slow store, overlapping polls would use up the browser's connections.
     for (;;) {
       await new Promise((resolve) => { setTimeout(resolve, REFRESH_EVERY_MS); });
-      if (!document.hidden && !(connection.isLost && IS_LOCAL)) await this.refresh().catch(reportError);
+      if (document.hidden || (connection.isLost && IS_LOCAL)) continue;
+      if (this.takeOver()) this.queue.flush();
+      await this.refresh().catch(reportError);
     }
+  }
+
+  // Shows the unsaved decisions of this browser's other tabs. Returns whether there were new ones.
+  takeOver() {
+    if (this.queue.isClosed || !this.queue.takeOver()) return false;
+    for (const [number, entries] of this.queue.pending) this.showUnsaved(number, entries);
+    this.relistIfFiltered();
+    this.draw();
+    return true;
   }
 
   listen() {
@@ -178,7 +189,7 @@ class Review {
       if (text !== this.decided.get(number) && !this.withOwnSummary.has(number)) this.changedByOthers.add(number);
     }
     this.withOwnSummary.clear();
-    for (const [number, entries] of this.queue.pending) this.note(number, entries);
+    for (const [number, entries] of this.queue.pending) this.showUnsaved(number, entries);
     this.relist();
     this.draw();
   }
@@ -195,6 +206,10 @@ class Review {
   note(number, entries) {
     if ([DECIDE_FIRST, SAVE_FIRST, NOTHING_SIMILAR].includes(document.getElementById("live").textContent)) hideNotice();
     if (this.rejected.delete(number) && !this.rejected.size) hideNotice();
+    this.showUnsaved(number, entries);
+  }
+
+  showUnsaved(number, entries) {
     this.changedByOthers.delete(number);
     if (!this.isChoice) this.withOwnSummary.add(number); // The app words it differently.
     this.summarize(this.decided, number, entries);
@@ -485,16 +500,19 @@ class Review {
       setTimeout(() => this.updateForm()); // Later, because the page usually goes on to another item.
     }
     this.least = Math.max(this.least, progress.seen);
-    // If the app had a decision already, someone may have corrected it since. So load all decisions.
-    if (progress.ignored) this.seen = 0;
-    if (!progress.ignored && progress.seen === this.seen + 1) this.seen = progress.seen;
+    // If the app had a decision already, or this reply is late, someone may have corrected it. So load all decisions.
+    const mayBeOutdated = progress.ignored || progress.seen <= this.seen;
+    if (mayBeOutdated) this.seen = 0;
+    if (!mayBeOutdated && progress.seen === this.seen + 1) this.seen = progress.seen;
     else await this.refresh();
   }
 
   // The previous decisions still apply.
   refused(problem, numbers) {
+    const { pending } = this.queue;
     for (const number of numbers) {
-      if (this.saved.has(number)) this.decided.set(number, this.saved.get(number));
+      if (pending.has(number)) this.showUnsaved(number, pending.get(number));
+      else if (this.saved.has(number)) this.decided.set(number, this.saved.get(number));
       else this.decided.delete(number);
       this.rejected.add(number);
       this.forms?.refused(number);
@@ -515,6 +533,7 @@ class Review {
     this.isSubmitting = true;
     form.setAttribute("aria-busy", "true");
     this.actions += 1; // A decision that is still being saved must not go on to the next item.
+    this.takeOver();
     const isIdle = await this.isIdleDuring(this.queue.flush().then(() => this.queue.isEmpty && this.refresh()));
     this.isSubmitting = false;
     form.removeAttribute("aria-busy");
