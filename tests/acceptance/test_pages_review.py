@@ -200,6 +200,7 @@ def test_submitting_includes_the_unsaved_correction_of_a_closed_tab(app: LocalAp
         for page in (kept, closed):
             app.open(page, request)
             ready(page)
+        kept.evaluate("Object.defineProperty(document, 'hidden', { value: true })")  # Stops its polls.
         closed.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
         closed.keyboard.press("n")
         expect(closed.locator(".review-saved")).to_contain_text("Offline")
@@ -210,6 +211,39 @@ def test_submitting_includes_the_unsaved_correction_of_a_closed_tab(app: LocalAp
 
         expect(accepted(kept)).to_be_visible()
     assert app.value(request) == [False]
+
+
+@pytest.mark.parametrize("mistake", ["5", "7 EUR"], ids=["valid", "invalid"])
+def test_a_correction_replaces_a_mistake_that_another_tab_has_taken_over(
+    app: LocalApp, browser: Browser, mistake: str
+) -> None:
+    request = app.review(INVOICES[:1], Invoice, initial=INVOICES[:1])
+    with browser.new_context() as context:
+        working, idle = context.new_page(), context.new_page()
+        for page in (working, idle):
+            app.open(page, request)
+            ready(page)
+        working.route("**/review/progress", lambda route: route.fulfill(status=503))
+        held = hold(idle, "**/review/progress")
+        working.get_by_label("Total").fill(mistake)
+        working.keyboard.press("Enter")
+        wait_until_held(idle, held, 1)
+        if mistake != "5":
+            held.pop().continue_()
+            expect(idle.locator("#live")).to_contain_text("Item 1 wasn’t saved")
+
+        working.get_by_label("Total").fill("7")
+        working.keyboard.press("Enter")
+        working.unroute("**/review/progress")
+        all_kept(working)
+        idle.route("**/review/progress", lambda route: route.continue_())
+        for route in held:
+            route.continue_()
+
+        all_kept(idle)
+        expect(idle.get_by_label("Total")).to_have_value("7.0")
+        expect(idle.locator("#live")).to_be_hidden()
+    assert app.decisions(request)[0]["total"] == 7
 
 
 def test_a_late_reply_does_not_hide_a_correction_by_someone_else(app: LocalApp, page: Page) -> None:

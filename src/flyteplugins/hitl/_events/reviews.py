@@ -615,7 +615,7 @@ class Progress:
             if _CLOSING_NONCE in state.nonces:
                 raise DeadlinePassed("The deadline has passed, so these decisions weren't saved.", None)
             if batch.nonce != _CLOSING_NONCE:
-                # Only now, because an outdated withdrawal makes no room.
+                # Checked after outdated changes are dropped, because an outdated withdrawal frees no space.
                 batch = await in_thread(_within_limits, state, batch, item_count)
                 await self._store.backend.check_room(f"progress/{request_id}")
             # If another writer was faster, this returns its batch, and ours takes the next number.

@@ -102,7 +102,8 @@ class ReviewForms {
 
   refused(number) {
     const left = this.left.get(number);
-    if (left) Object.assign(left, { saved: null, isSent: false });
+    if (!left) return; // It wasn't typed into this page.
+    Object.assign(left, { saved: null, isSent: false });
     if (number === this.number) this.saved = null;
   }
 

@@ -199,6 +199,7 @@ class ReviewQueue {
 
   // Adds the unsaved changes of other tabs, because those may be closed. Returns whether there were any.
   takeOver() {
+    this.device.load(); // Their versions only count under the same ID.
     const { length } = this.changes;
     const known = new Set(this.changes.map(({ version }) => this.prefix + version));
     try {

@@ -78,7 +78,7 @@ class Review {
 
   // Shows the unsaved decisions of this browser's other tabs. Returns whether there were new ones.
   takeOver() {
-    if (this.queue.isClosed || !this.queue.takeOver()) return false;
+    if (this.isDone || !this.queue.takeOver()) return false;
     for (const [number, entries] of this.queue.pending) this.showUnsaved(number, entries);
     this.relistIfFiltered();
     this.draw();
@@ -188,6 +188,10 @@ class Review {
     for (const [number, text] of before) {
       if (text !== this.decided.get(number) && !this.withOwnSummary.has(number)) this.changedByOthers.add(number);
     }
+    for (const number of this.rejected) {
+      // Another tab may have corrected it.
+      if (before.get(number) !== this.decided.get(number) && !this.withOwnSummary.has(number)) this.clearRejection(number);
+    }
     this.withOwnSummary.clear();
     for (const [number, entries] of this.queue.pending) this.showUnsaved(number, entries);
     this.relist();
@@ -205,8 +209,12 @@ class Review {
 
   note(number, entries) {
     if ([DECIDE_FIRST, SAVE_FIRST, NOTHING_SIMILAR].includes(document.getElementById("live").textContent)) hideNotice();
-    if (this.rejected.delete(number) && !this.rejected.size) hideNotice();
+    this.clearRejection(number);
     this.showUnsaved(number, entries);
+  }
+
+  clearRejection(number) {
+    if (this.rejected.delete(number) && !this.rejected.size) hideNotice();
   }
 
   showUnsaved(number, entries) {
