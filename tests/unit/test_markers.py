@@ -135,19 +135,5 @@ async def test_markers_that_could_not_be_written_are_written_later(local_store: 
     assert await closed_names(service) == ["late"]
 
 
-async def test_a_timed_out_question_is_listed_even_if_its_marker_failed(local_store: str) -> None:
-    clock = FakeClock()
-    service = Service(Store.at(local_store), clock=clock)
-    block(local_store, "closed")
-    request = await create_request(service, question(name="late"), timeout_seconds=60)
-    clock.advance(61)
-    await service.settle(request)
-    await service.store.delete("closed")
-
-    await service.markers.write_missing()
-
-    assert await closed_names(service) == ["late"]
-
-
 def block(store: str, folder: str) -> None:
     Path(store.removeprefix("file://"), folder).touch()

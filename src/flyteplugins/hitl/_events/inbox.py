@@ -69,16 +69,14 @@ class Markers:
         paths = [] if scope == ALL_RUNS else [path async for path in self._store.paths(f"keyed/{scope}")]
         return frozenset(path.rpartition("/")[2] for path in paths)
 
-    async def _write(self, path: str) -> bool:
-        """Writes a marker, and returns whether that worked. If not, it's written later."""
+    async def _write(self, path: str) -> None:
         if await _succeeds(self._store.write_bytes, path):
             self._missing.discard(path)
-            return True
-        self._missing.add(path)
-        if self._retries is None or self._retries.done():
-            with suppress(RuntimeError):  # The interpreter is shutting down.
-                self._retries = store_loop.submit(self._retry)
-        return False
+        else:
+            self._missing.add(path)
+            if self._retries is None or self._retries.done():
+                with suppress(RuntimeError):  # The interpreter is shutting down.
+                    self._retries = store_loop.submit(self._retry)
 
     async def _retry(self) -> None:
         """Covers a short outage even if the workflow isn't waiting yet. While it waits, it calls `write_missing`."""
@@ -92,13 +90,9 @@ class Markers:
         await gather_limited(map(self._write, tuple(self._missing)))
 
     async def close(self, request: Request, response: Response) -> None:
-        """Moves a question to the closed ones of its run and of the store.
-
-        If that fails, the next reader does it. But readers skip questions that are past their deadline, so this retries
-        too.
-        """
+        """Moves a question to the closed ones of its run and of the store. If that fails, the next reader does it."""
         paths = (_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id()))
-        if all(await asyncio.gather(*map(self._write, paths))):
+        if all(await asyncio.gather(*(_succeeds(self._store.write_bytes, path) for path in paths))):
             await _succeeds(self._store.delete, _open_path(request))
 
 
