@@ -158,6 +158,33 @@ def test_another_program_cannot_change_later_requests(app: LocalApp, browser: Br
     assert not [call for call in calls if "dictionary" in call.lower()]
 
 
+def test_the_link_in_an_error_keeps_the_address(app: LocalApp, browser: Browser) -> None:
+    """Firefox would reload the new address for a thumbnail, even after another user has taken the port."""
+    with browser.new_page() as page:
+        app.open(page, app.ask(dict[str, Any]))
+        page.locator("#value").fill("{")
+        page.get_by_role("button", name="Send answer").click()
+        page.locator("#problems a").click()
+
+        expect(page.locator("#value")).to_be_focused()
+        assert "#" not in page.url
+
+
+def test_a_page_does_not_read_an_endless_reply_to_its_check(app: LocalApp, browser: Browser) -> None:
+    """It could crash the tab. The next space would then reload it, and send the token."""
+    with browser.new_page() as page:
+        app.open(page, app.ask(str))
+
+        error = page.evaluate("""() => {
+          let chunks = 0;
+          const pull = (stream) => (++chunks < 1000 ? stream.enqueue(new Uint8Array(1000).fill(32)) : stream.close());
+          connection.fetch = async () => new Response(new ReadableStream({ pull }));
+          return connection.check().catch(({ message }) => message);
+        }""")
+
+    assert error == "The reply is too long."
+
+
 def test_the_icon_of_a_page_needs_no_request(app: LocalApp, page: Page) -> None:
     """Browsers may load it again after the script has ended, and would keep a stranger's redirect in their cache."""
     app.open(page, app.ask())

@@ -14,6 +14,7 @@ const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname)
 const IS_REVISIT = ["reload", "back_forward"].includes(performance.getEntriesByType("navigation")[0]?.type);
 const FORM_CHANGED = "Your answer wasn’t sent, because the form has changed. Check it, and send it again.";
 const MAX_PLAYED_BYTES = 250 * 1024 * 1024; // On local pages. A longer download would delay the end of the script.
+const MAX_STATE_CHARACTERS = 10000;
 const PART_BYTES = 150; // The most that a browser adds to each field of a multipart form.
 
 const zoned = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
@@ -116,6 +117,20 @@ async function isProof(proof, key, challenge) {
   return proof === toHex(new Uint8Array(await crypto.subtle.sign("HMAC", hmac, text.encode(challenge)), 0, 16));
 }
 
+// Another program's huge reply could crash the tab. The next space or Enter would then press Chromium's Reload button.
+async function readState(reply) {
+  const reader = reply.body.getReader();
+  const decoder = new TextDecoder();
+  let text = "";
+  while (text.length < MAX_STATE_CHARACTERS) {
+    const { done, value } = await reader.read();
+    if (done) return JSON.parse(text);
+    text += decoder.decode(value, { stream: true });
+  }
+  await reader.cancel();
+  throw new Error("The reply is too long.");
+}
+
 // In WebKit, a reply's `Link` header can ask for another request with the page's address, and so its token, as the
 // referrer. Requests from an empty frame have no such address.
 function emptyFrame() {
@@ -176,7 +191,7 @@ class Connection extends EventTarget {
     try {
       const challenge = toHex(crypto.getRandomValues(new Uint8Array(16)));
       const reply = await this.fetch(`${this.address}&challenge=${challenge}`, AbortSignal.timeout(CHECK_TAKES_AT_MOST_MS));
-      state = await reply.json();
+      state = await readState(reply);
       if (!(await isProof(state.proof, this.proofKey, challenge))) throw new Error("Another program is using this address.");
     } catch (error) {
       this.lose();
@@ -263,6 +278,20 @@ function holdLinks(connection) {
   };
   document.addEventListener("click", hold);
   document.addEventListener("auxclick", (event) => { if (event.button === 1) hold(event); });
+}
+
+// Firefox reloads visited addresses later for thumbnails. By then, another user may have the port.
+function keepAddressOnJumps() {
+  document.addEventListener("click", (event) => {
+    const link = event.target.closest('a[href^="#"]');
+    const target = link && document.getElementById(link.getAttribute("href").slice(1));
+    if (!target) return;
+    event.preventDefault();
+    target.closest("details")?.setAttribute("open", "");
+    if (target.tabIndex < 0) target.tabIndex = -1;
+    target.scrollIntoView();
+    target.focus({ preventScroll: true });
+  });
 }
 
 // A player loads parts of its file at any time, even after another program has taken the script's port. Its reply could
@@ -493,6 +522,7 @@ countDown();
 ignoreLeftoverInput();
 ignoreDoubleClicks();
 keepFormsForBack();
+if (IS_LOCAL) keepAddressOnJumps();
 const sent = document.querySelector("[data-sent]");
 if (sent) forgetDrafts(sent.dataset.sent);
 const connection = live && new Connection(live.dataset);
