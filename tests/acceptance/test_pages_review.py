@@ -336,6 +336,7 @@ def test_a_review_on_a_cluster_saves_its_decisions_when_the_app_is_back(browser:
         page.route("**/state?*", lambda route: route.abort())
         page.keyboard.press("y")
         expect(page.get_by_text("until the app is back")).to_be_visible()
+        page.evaluate("Object.defineProperty(document, 'hidden', { value: true })")  # The reviewer has moved on.
         page.unroute("**/state?*")
 
         all_kept(page)

@@ -180,7 +180,7 @@ class ReviewQueue {
     this.failures += 1;
     this.report();
     // The next decision retries, and so does the reader's return to the page.
-    if (connection.isLost) return;
+    if (connection.isLost && IS_LOCAL) return;
     this.timer = setTimeout(() => this.flush(), Math.min(1000 * 2 ** (this.failures - 1), LONGEST_PAUSE_MS));
   }
 

@@ -263,8 +263,7 @@ class Review {
   }
 
   keepInAddress() {
-    // Firefox reloads visited addresses later for thumbnails. By then, another user may have the port.
-    if (IS_LOCAL) return;
+    if (IS_LOCAL) return; // See `keepAddressOnJumps`.
     const url = new URL(location.href);
     url.searchParams.set("item", this.number + 1);
     history.replaceState(null, "", url);
@@ -478,6 +477,8 @@ class Review {
     const alike = await search;
     if (!alike) return showNotice("The app can’t be reached, so it can’t find similar items. Try again later.");
     if (!this.decided.has(number)) return showNotice("Someone else has cleared this decision.");
+    const isShown = !this.forms || this.queue.pending.has(number) || areSame(this.decision, entriesOf(this.forms.form));
+    if (!isShown) return showNotice("The form doesn’t show this item’s latest decision yet. Try again in a moment.");
     const rest = alike.filter((each) => each !== number && !this.decided.has(each) && !this.forms?.isTyped(each));
     if (!rest.length) return showNotice(NOTHING_SIMILAR);
     const entries = this.isChoice ? this.decision : [...this.decision, ["copied", ""]];
