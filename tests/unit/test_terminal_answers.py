@@ -122,10 +122,11 @@ async def test_a_wrapped_line_of_an_argument_cannot_imitate_a_new_one() -> None:
     assert rows == ["SQL: DELETE FROM t -- one ", "  ↳ WHERE id = 7", "  > LIMIT 1"]
 
 
-async def test_an_argument_cannot_imitate_a_wrapped_line() -> None:
-    spec = Parameters(lambda commands: None).spec({"commands": ["ls  # Don't", "↳ ; rm data"]}, ())
+@pytest.mark.parametrize("mark", ["↳", ">"])
+async def test_an_entry_of_a_list_cannot_imitate_the_rest_of_another(mark: str) -> None:
+    spec = Parameters(lambda commands: None).spec({"commands": ["ls  # Don't", f"{mark} ; rm data"]}, ())
 
-    assert "↳" not in format_call(spec.form(), {}, indent=0, width=80)
+    assert f"\n  {mark}" not in format_call(spec.form(), {}, indent=0, width=80)
 
 
 @pytest.mark.parametrize("sql", ["DROP TABLE users" + "\n" * 500, "DROP TABLE users\u3164"], ids=["long", "invisible"])

@@ -94,15 +94,14 @@ class Mail(BaseModel):
 class Sms(BaseModel):
     kind: Literal["sms"] = "sms"
     urgent: bool = False
-    signed: bool = False
-    language: Literal["en", "de"] = "en"
+    numbers: list[str] = ["1", "2", "3"]
 
 
 @pytest.mark.parametrize(
     ("hint", "value"),
     [
         (dict[str, Any], {"admin": True, "pad": [0] * 99_990}),
-        (list[Annotated[Mail | Sms, Field(discriminator="kind")]], [Mail()] * 1_700),
+        (list[Annotated[Mail | Sms, Field(discriminator="kind")]], [Mail()] * 1_100),
     ],
     ids=["values", "fields"],
 )

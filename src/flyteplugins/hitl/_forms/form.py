@@ -521,8 +521,12 @@ _OTHER_BYTES = 4_096
 """What a form sends besides the answer, including a short comment."""
 
 
-def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
-    """Checks that a browser can send the form back if it starts with this value."""
+def check_sendable(form: Form, value: JsonValue, max_bytes: int, *, must_be_sure: bool = False) -> None:
+    """Checks that a browser can send the form back if it starts with this value.
+
+    Args:
+        must_be_sure: Also rejects forms that only might have too many fields.
+    """
     entries = form.fill(value)
     count = len(list(entries))
     if count > MAX_FORM_FIELDS:
@@ -537,6 +541,10 @@ def check_sendable(form: Form, value: JsonValue, max_bytes: int) -> None:
         shown = form.field(entries)
     except BodyTooLarge:
         raise InvalidValue("It has too many fields and choices for one page.") from None
+    # A field sends at most a value, an exact value and a marker, and one entry for each row and chosen option.
+    most = (3 + len(each.rows) + sum(choice.is_chosen for choice in each.choices) for each in shown.walk())
+    if must_be_sure and sum(most) > MAX_FORM_FIELDS:
+        raise InvalidValue(f"It may need too many fields. The limit for a form is {MAX_FORM_FIELDS:,}.")
     # Browsers also send fields without a value, such as those of the variants that aren't chosen. This is an estimate.
     filled = {name for name, _ in entries}
     inputs = (each for each in shown.walk() if not (each.members or each.rows or each.name in filled))

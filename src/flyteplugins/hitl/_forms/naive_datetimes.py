@@ -56,8 +56,7 @@ def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tupl
         yield schema, bool(match["zone"])
     for variant in _variants(schema, value):
         yield from _datetimes(variant, definitions, value)
-    empty = dict.fromkeys(_empty_members(schema))
-    for name, each in (empty | value).items() if isinstance(value, dict) else ():
+    for name, each in (dict.fromkeys(_empty_members(schema)) | value).items() if isinstance(value, dict) else ():
         yield from _datetimes(schema.get(KEYS), definitions, name)
         member = schema.get("properties", {}).get(name, schema.get("additionalProperties"))
         yield from _datetimes(member, definitions, each)
@@ -72,7 +71,7 @@ def _is_plain(schema: Schema) -> bool:
 
 def _empty_members(schema: Schema) -> list[str]:
     """The members of an object that a form starts without a value for."""
-    members, required = schema.get("properties", {}), schema.get("required", ())
+    members, required = schema.get("properties", {}), set(schema.get("required", ()))
     return [name for name, each in members.items() if name in required or each.get("default", "") in (None, [], {})]
 
 

@@ -147,7 +147,7 @@ def _spec(fields: Mapping[str, Any], arguments: Mapping[str, Any], remember: Seq
     spec = blank.with_initial(proposed)
     initial: Any = spec.initial and spec.initial.json
     decision = {"approved": False, "reason": "No", **({"remember": False} if remember else {})}
-    check_sendable(spec.form(), initial | decision, settings.max_body_bytes)
+    check_sendable(spec.form(), initial | decision, settings.max_body_bytes, must_be_sure=True)
     if spec.form().takes_secrets or spec.form().takes_files or blank.from_json(initial) != proposed:
         raise ValueError("the form can't show all of an argument")
     spec.schema.update({KIND: ToolCallType.name, LABELS: ["Run", "Decline"], "required": ["approved"]})

@@ -7,6 +7,7 @@ import contextlib
 import io
 import math
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -128,7 +129,8 @@ def format_call(form: Form, value: JsonValue, indent: int, width: int | None = N
     """
     mark = "\n  > "
     columns = max((width or shutil.get_terminal_size().columns) - indent - len(mark), 10)
-    arguments = (clean(each).replace("↳", r"\u21b3").split("\n") for each in form.format(value).lines())
+    texts = (clean(each).replace("↳", r"\u21b3") for each in form.format(value).lines())
+    arguments = (re.sub(r"^(\s*)>", r"\1\\>", each).split("\n") for each in texts)  # A list's entry has no label.
     return "\n".join(mark.join("\n  ↳ ".join(_wrap(line, columns)) for line in lines) for lines in arguments)
 
 
