@@ -88,7 +88,7 @@ def test_another_program_on_the_same_port_gets_no_token(
     assert keys
     with page.expect_response("**/state?*") as checked:
         page.evaluate("connection.check()")
-    replayed = checked.value.body()
+    replayed = httpx.get(checked.value.url).content  # Chromium doesn't keep a reply that was read as a stream.
     app.stop()
     with stranger(app.port, replayed) as calls:
         expect(page.locator("#live")).to_contain_text("can’t be reached", timeout=10_000)

@@ -155,6 +155,8 @@ def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser:
     page.keyboard.press("y")
     page.keyboard.press("n")
     expect(page.locator(".review-saved")).to_have_text("Offline: 2 on this device")
+    assert page.evaluate("!dispatchEvent(new Event('beforeunload', { cancelable: true }))"), "leaving gives no warning"
+    page.evaluate("localStorage.clear(); dispatchEvent(new Event('pagehide'))")  # As if the disk had been full.
     page.close()
     context.set_offline(False)
     page = context.new_page()

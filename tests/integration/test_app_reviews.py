@@ -110,6 +110,18 @@ def test_an_outdated_withdrawal_makes_no_room_for_more_decisions(site: Site) -> 
     assert status(range(100, 200), withdrawn=range(100)) == 422
 
 
+def test_a_page_must_split_a_batch_whose_rows_cannot_all_be_tracked(site: Site) -> None:
+    """Otherwise, edited rows would lose their hidden fields."""
+    account = Literal[tuple(map(str, range(900)))]  # type: ignore[valid-type]
+    link = ask(site, 30, list[tuple[account]])  # type: ignore[valid-type]
+    entries = [("value", str(row)) for row in range(10)] + [(f"value.{row}.0", "1") for row in range(10)]
+    decisions = [{"items": [number], "entries": entries} for number in range(30)]
+    body = {"request_id": link.request_id, "token": link.token, "device": "a" * 12}
+
+    assert site.client.post("/review/progress", json={**body, "decisions": decisions}).status_code == 413
+    assert site.client.post("/review/progress", json={**body, "decisions": decisions[:15]}).status_code == 200
+
+
 def test_the_origins_of_rows_do_not_count_toward_the_limit_for_decisions(site: Site) -> None:
     link = ask(site, 4000, list[tuple[int]])
     entries = [("value", str(row)) for row in range(60)] + [(f"value.{row}.0", "1") for row in range(60)]

@@ -127,7 +127,9 @@ async def save_decisions(
     await service.authorize(request, credentials)
     await service.check_open(request)
     # Validating 10,000 decisions takes a second.
-    decided, rows = await in_thread(_validate_decisions, request, decisions, withdrawn, copied)
+    decided, rows = await in_thread(
+        partial(_validate_decisions, request, decisions, withdrawn, copied, can_split=device is not None)
+    )
     changed = {*decided, *withdrawn}
     # Validating it again would copy a decision for each of its items, before the size is checked.
     batch = Batch.model_construct(
@@ -283,9 +285,13 @@ def _within_limits(state: ReviewState, batch: Batch, item_count: int) -> Batch:
 
 @validation_budget()
 def _validate_decisions(
-    request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int], copied: Iterable[int]
+    request: Request, decisions: Sequence[Decision], withdrawn: Sequence[int], copied: Iterable[int], *, can_split: bool
 ) -> tuple[dict[int, JsonValue], dict[int, RowOrigins]]:
-    """Returns the decisions by item, and where the rows of their lists come from."""
+    """Returns the decisions by item, and where the rows of their lists come from.
+
+    Args:
+        can_split: Whether the sender retries with smaller batches. Otherwise, a large one goes without its rows.
+    """
     count = review_of(request).count
     form = decision_form(request)
     if len(decisions) > count or len(withdrawn) > count:
@@ -304,8 +310,10 @@ def _validate_decisions(
         checked.update(dict.fromkeys(items, value))
         found: RowOrigins = {}
         if isinstance(decision, FormEntries) and isinstance(value, (list, dict)) and not budget.is_spent:
-            with suppress(BodyTooLarge):  # Nobody fills in that many forms at once.
+            with suppress(BodyTooLarge):
                 found = form.rows(decision, budget)
+            if budget.is_spent and can_split and len(decisions) > 1:
+                raise BodyTooLarge("These decisions have too many fields together. Send fewer at once.")
         rows.update(dict.fromkeys(items, found))
     rows.update(
         (number, {}) for number in copied

@@ -59,7 +59,10 @@ class ReviewQueue {
     this.call = null;
     this.check = null;
     this.prefix = `hitl-review:${queue}:`;
-    addEventListener("pagehide", () => this.sendOnTheWayOut());
+    addEventListener("pagehide", () => {
+      this.storeAgain();
+      this.sendOnTheWayOut();
+    });
     document.addEventListener("visibilitychange", () => { if (document.hidden) this.sendOnTheWayOut(); });
   }
 
@@ -74,6 +77,17 @@ class ReviewQueue {
     clearTimeout(this.timer);
     // A change to many items may be too large to send on the way out.
     this.timer = setTimeout(() => this.flush(), items.length > 1 ? 0 : SEND_AFTER_MS);
+  }
+
+  // If the disk was full, Firefox doesn't repeat the write. It also skips values that seem unchanged.
+  storeAgain() {
+    if (this.isFinal || !this.failures) return;
+    tryToStore("hitl-device", null);
+    tryToStore("hitl-device", `${this.device.id} ${this.device.version}`);
+    for (const { version, items, entries } of this.changes) {
+      tryToStore(this.prefix + version, null);
+      tryToStore(this.prefix + version, JSON.stringify({ version, items, entries }));
+    }
   }
 
   // Removes the decisions for which `isDone(item, version)` is true.

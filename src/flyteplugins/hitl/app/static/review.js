@@ -122,7 +122,9 @@ class Review {
       this.show(Number(link.dataset.item) - 1);
     });
     addEventListener("beforeunload", (event) => {
-      if (!this.isDone && this.forms?.typed().length) event.preventDefault();
+      // With a full disk, the browser's storage may lose decisions without an error.
+      const isWaiting = this.queue.failures > 0 && !this.queue.isFinal;
+      if (isWaiting || (!this.isDone && this.forms?.typed().length)) event.preventDefault();
     });
     document.addEventListener("keydown", (event) => pressKey(this, event));
     for (const kind of ["pointerdown", "input"]) {
@@ -472,6 +474,7 @@ class Review {
     if (!this.decided.has(number)) return showNotice(DECIDE_FIRST);
     if (this.forms?.isTyped(number)) return showNotice(SAVE_FIRST);
     // Load the decisions first. Otherwise, saved ones could look undecided, and be replaced.
+    this.takeOver();
     const search = this.refresh().then(() => (this.isAway ? null : this.similarTo(number))).catch(() => null);
     if (!(await this.isIdleDuring(search))) return showNotice("The decision wasn’t applied to similar items, because you moved on during the search.");
     const alike = await search;

@@ -21,16 +21,17 @@ class TableEditor {
     this.load();
   }
 
-  async load() {
+  async load(isRetry = false) {
     this.showMessage("Loading the table…");
     try {
+      if (isRetry) await connection?.check(); // By now, another program may have the port.
       const address = new URL(this.root.dataset.source, location.href);
       const response = await (IS_LOCAL && connection ? connection.fetch(address) : fetch(address));
       if (!response.ok) throw new Error(String(response.status));
       this.model = new TableModel(await response.json());
     } catch {
       this.showMessage("The table couldn’t be loaded.");
-      this.message.append(" ", button("Try again", () => this.load()));
+      this.message.append(" ", button("Try again", () => this.load(true)));
       return;
     }
     this.showMessage("");
