@@ -185,6 +185,20 @@ def test_a_page_does_not_read_an_endless_reply_to_its_check(app: LocalApp, brows
     assert error == "The reply is too long."
 
 
+def test_the_link_to_the_outcome_waits_for_a_proof(app: LocalApp, browser: Browser) -> None:
+    with browser.new_page() as page:
+        app.open(page, app.ask(str))
+        app.stop()
+        page.wait_for_url(lambda url: "token" not in url)
+        page.evaluate("showNotice('Closed.', linkToOutcome())")
+
+        with stranger(app.port, b"{}") as calls:
+            page.get_by_role("link", name="See the outcome").click()
+            expect(page.locator("#live")).to_contain_text("can’t be reached")
+
+    assert all("/state?" in call for call in calls)
+
+
 def test_the_icon_of_a_page_needs_no_request(app: LocalApp, page: Page) -> None:
     """Browsers may load it again after the script has ended, and would keep a stranger's redirect in their cache."""
     app.open(page, app.ask())

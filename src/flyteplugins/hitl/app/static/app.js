@@ -91,7 +91,7 @@ function showStatus(text, next) {
 
 function linkToOutcome() {
   const link = document.createElement("a");
-  link.href = location.href;
+  link.href = connection.isLost ? location.pathname + connection.query : location.href;
   link.textContent = "See the outcome";
   return link;
 }
@@ -261,11 +261,11 @@ function warnWhenLost(connection, text) {
   connection.addEventListener("found", () => showStatus(null));
 }
 
-// Links contain tokens too. So on this machine, each click waits for a check.
+// Links contain tokens too, and could open another program's page. So on this machine, each click waits for a check.
 function holdLinks(connection) {
   const hold = async (event) => {
     const link = event.target.closest("a[href]");
-    if (!IS_LOCAL || !event.isTrusted || event.defaultPrevented || link?.origin !== location.origin || !link.search) return;
+    if (!IS_LOCAL || !event.isTrusted || event.defaultPrevented || link?.origin !== location.origin) return;
     event.preventDefault();
     try {
       await connection.check();
