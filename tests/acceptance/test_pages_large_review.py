@@ -39,10 +39,13 @@ def test_review_10_000_items(browser: Browser, app: LocalApp) -> None:
         page.locator("#review-scroll").evaluate("each => { each.scrollTop = each.scrollHeight }")
         expect(page.locator(".review-entry").last).to_contain_text(f"{COUNT:,}")
         page.get_by_role("button", name="Previous").click()
+        sizes: list[int] = []
+        page.on("request", lambda sent: sizes.append(len(sent.post_data or "")))
         page.keyboard.press("a")
         page.get_by_role("dialog").get_by_role("button", name="Apply").click()
         expect(decided).to_have_text(f"{COUNT:,}", timeout=30_000)
         expect(saved).to_have_text("All saved", timeout=60_000)
+        assert max(sizes) < 64_000, "a request needs a temporary file in the app"
         assert page.evaluate("document.querySelectorAll('*').length") < 500, "the page renders invisible items"
         page.reload()
         expect(decided).to_have_text(f"{COUNT:,}")

@@ -7,6 +7,9 @@
 const SEND_AFTER_MS = 600;
 const LONGEST_PAUSE_MS = 15000;
 const MAX_BATCH_FIELDS = 1000; // In a much larger batch, the app stops tracking where rows came from.
+const MAX_BATCH_BYTES = 55000; // A larger one can't be sent on the way out, or if the app's disk is full.
+const ITEM_BYTES = 28; // Its number and version.
+const MAX_CHANGE_ITEMS = 1500;
 const NOT_STORED = "This browser can’t store decisions, so keep this page open.";
 
 // This browser, and the last version that any of its tabs has used.
@@ -151,11 +154,13 @@ class ReviewQueue {
     const latest = versionsOf(this.changes);
     const batch = [];
     let fields = 0;
+    let bytes = 0;
     for (const change of this.changes) {
-      const items = change.items.filter((number) => latest.get(number) === change.version);
+      const items = change.items.filter((number) => latest.get(number) === change.version).slice(0, MAX_CHANGE_ITEMS);
       if (!items.length) continue;
       fields += change.entries?.length ?? 1;
-      if (batch.length && (fields > MAX_BATCH_FIELDS || batch.length >= this.maxBatchSize)) break;
+      bytes += new TextEncoder().encode(JSON.stringify({ ...change, items: [] })).length + items.length * ITEM_BYTES;
+      if (batch.length && (fields > MAX_BATCH_FIELDS || bytes > MAX_BATCH_BYTES || batch.length >= this.maxBatchSize)) break;
       batch.push({ ...change, items });
     }
     return batch;
