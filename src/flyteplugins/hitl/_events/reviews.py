@@ -232,12 +232,14 @@ async def changed_suggestions(service: Service, request: Request, response: Resp
     if not response.has_value(request) or not isinstance(response.value, list):
         return ()
     form, rows = decision_form(request), rows_by_item(response.rows)
-    return tuple(
+    items = await service.review_items.items(review_of(request))
+    changes = (
         replace(change, path=".".join(part for part in (str(number), change.path) if part))
-        for number, item in enumerate(await service.review_items.items(review_of(request)))
+        for number, item in enumerate(items)
         if item.initial is not None and (response.value[number] is not None or not review_of(request).allow_partial)
         for change in form.changes(item.initial.value, response.value[number], rows[number])
     )
+    return await in_thread(lambda: tuple(changes))
 
 
 def review_of(request: Request) -> Review:

@@ -324,7 +324,7 @@ class ToolCallType(ApprovalType):
         arguments, decision, reason, *remember = field.members
         reason = replace(reason, label="Reason for declining", hint="The agent reads it.", is_required=False)
         button = "Run with changes"
-        with contextlib.suppress(InvalidValue), validation_budget():
+        with contextlib.suppress(InvalidValue, BodyTooLarge), validation_budget():
             if self.members[_ARGUMENTS].parse_form(context.entries, arguments.name) == self._proposed:
                 button = "Run"
         members = (arguments, decision, reason, *remember)
