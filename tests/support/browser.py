@@ -99,7 +99,10 @@ class Watched:
 
     def _on_dialog(self, dialog: Dialog) -> None:
         self.faults.append(f"dialog: {dialog.message}")
-        dialog.dismiss()
+        if dialog.type == "beforeunload":
+            dialog.accept()  # The test wants to leave the page.
+        else:
+            dialog.dismiss()
 
 
 @contextmanager
