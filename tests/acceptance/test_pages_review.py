@@ -215,9 +215,9 @@ def test_submitting_includes_the_unsaved_correction_of_a_closed_tab(app: LocalAp
     assert app.value(request) == [False]
 
 
-@pytest.mark.parametrize("mistake", ["5", "7 EUR"], ids=["valid", "invalid"])
+@pytest.mark.parametrize(("mistake", "is_slow"), [("5", False), ("7 EUR", False), ("7 EUR", True)])
 def test_a_correction_replaces_a_mistake_that_another_tab_has_taken_over(
-    app: LocalApp, browser: Browser, mistake: str
+    app: LocalApp, browser: Browser, mistake: str, is_slow: bool
 ) -> None:
     request = app.review(INVOICES[:1], Invoice, initial=INVOICES[:1])
     with browser.new_context() as context:
@@ -236,6 +236,8 @@ def test_a_correction_replaces_a_mistake_that_another_tab_has_taken_over(
 
         working.get_by_label("Total").fill("7")
         working.keyboard.press("Enter")
+        if is_slow:  # The other tab takes over the correction, too.
+            wait_until_held(idle, held, 1)
         working.unroute("**/review/progress")
         all_kept(working)
         idle.route("**/review/progress", lambda route: route.continue_())

@@ -78,8 +78,9 @@ class Review {
 
   // Shows the unsaved decisions of this browser's other tabs. Returns whether there were new ones.
   takeOver() {
+    const before = this.queue.pending;
     if (this.isDone || !this.queue.takeOver()) return false;
-    for (const [number, entries] of this.queue.pending) this.showUnsaved(number, entries);
+    for (const [number, entries] of this.queue.pending) if (entries !== before.get(number)) this.note(number, entries);
     this.relistIfFiltered();
     this.draw();
     return true;
