@@ -527,6 +527,7 @@ class Review {
       if (pending.has(number)) this.showUnsaved(number, pending.get(number));
       else if (this.saved.has(number)) this.decided.set(number, this.saved.get(number));
       else this.decided.delete(number);
+      if (!this.decided.has(number)) this.withOwnSummary.delete(number);
       this.rejected.add(number);
       this.forms?.refused(number);
       this.problem = { number, errors: problem.errors || [], detail: problem.detail };
