@@ -9,6 +9,7 @@ import pytest
 
 from flyteplugins.hitl._events.inbox import ALL_QUESTIONS, InboxFilter, closed_requests, open_requests
 from flyteplugins.hitl._events.service import Service
+from flyteplugins.hitl._forms.tool_arguments import Parameters
 from flyteplugins.hitl._storage.records import Origin, Request, Response
 from flyteplugins.hitl._storage.store import Store
 from tests.unit.questions import FakeClock, answer_request, create_request, question
@@ -137,3 +138,13 @@ async def test_markers_that_could_not_be_written_are_written_later(local_store: 
 
 def block(store: str, folder: str) -> None:
     Path(store.removeprefix("file://"), folder).touch()
+
+
+async def test_an_inbox_only_keeps_the_beginning_of_a_tool_call(service: Service) -> None:
+    schema = Parameters(lambda text: None).spec({"text": "a" * 50_000}, ()).schema
+    await create_request(service, question().model_copy(update={"answer_schema": schema}))
+
+    [row] = (await open_requests(service, only=InboxFilter(is_brief=True))).requests
+
+    assert b"Text: aaa" in row.to_bytes()
+    assert len(row.to_bytes()) < 5_000

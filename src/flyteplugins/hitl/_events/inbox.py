@@ -19,6 +19,7 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
 from .._core.concurrency import gather_limited, store_loop, store_slot, with_timeout
+from .._forms.form import Form
 from .._storage.records import Delivery, Message, Request, Response
 from .._storage.store import Store, new_nonce
 from ..errors import DamagedRecord, HitlError, RequestNotFound, StoreUnavailable
@@ -32,6 +33,7 @@ logger = logging.getLogger("flyteplugins.hitl")
 
 _READS_AT_ONCE = 32
 _ANSWERS_AT_ONCE = 4
+_MAX_CALL_CHARACTERS = 1_000
 
 _WRITE_SECONDS = 2.0
 """How long to wait until a marker is written. Questions also work without it."""
@@ -130,7 +132,7 @@ class InboxFilter:
         own: IDs of questions to list as well.
         after: Only list questions after this one.
         matches: Whether to list a question.
-        is_brief: Whether to list open questions as `Request.brief`.
+        is_brief: Whether to list open questions as `BriefRequest`.
     """
 
     scope: str = ALL_RUNS
@@ -191,8 +193,7 @@ async def open_ids(service: Service, only: InboxFilter) -> AsyncGenerator[str, N
 async def _read(service: Service, request_id: str, only: InboxFilter) -> Request | DamagedRecord | None:
     """Reads the question of a marker. If it is closed, moves the marker."""
     try:
-        request = await service.request(request_id)
-        request = request.brief() if only.is_brief else request
+        request = await service.request(request_id, _as_row if only.is_brief else None)
         if only.matches is not None and not only.matches(request):
             return None
         response = await service.brief_response(request)
@@ -208,6 +209,10 @@ async def _read(service: Service, request_id: str, only: InboxFilter) -> Request
             await service.end(request)
         return None
     return request
+
+
+def _as_row(request: Request) -> Request:
+    return request.brief(call=Form(request.question.answer_schema).proposed_call()[:_MAX_CALL_CHARACTERS])
 
 
 async def closed_requests(
@@ -230,9 +235,7 @@ async def closed_requests(
         with suppress(RequestNotFound, DamagedRecord):
             request = await service.request(request_id)
             response = await service.brief_response(request, summarize=True)
-            # The schema may be large, too. It contains all the choices, or the arguments of a tool call.
-            question = request.brief().question.model_copy(update={"answer_schema": {}})
-            return None if response is None else (request.model_copy(update={"question": question}), response)
+            return None if response is None else (request.brief(), response)
         return None
 
     for first in range(0, len(request_ids), _ANSWERS_AT_ONCE):

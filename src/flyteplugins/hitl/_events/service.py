@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from pydantic import JsonValue
 
-from .._core.concurrency import Once, in_thread, store_slot, with_timeout
+from .._core.concurrency import Once, Slots, in_thread, store_slot, with_timeout
 from .._core.types import Channel, Status
 from .._forms.form import Form
 from .._storage.records import (
@@ -77,6 +77,7 @@ class Service:
         self._links: Once[Links] = Once()
         self._reads: dict[str, Once[Request | None]] = {}
         self._in_use: WeakValueDictionary[str, Request] = WeakValueDictionary()
+        self._short_reads = Slots(8)  # An inbox reads many requests, and each may have several megabytes.
 
     async def now(self, *, is_required: bool = False) -> datetime:
         """The current time. Syncs with the store's clock when needed. See `StoreClock.sync`."""
@@ -207,10 +208,13 @@ class Service:
 
     # Reading
 
-    async def request(self, request_id: str) -> Request:
+    async def request(self, request_id: str, shorten: Callable[[Request], Request] | None = None) -> Request:
+        """Reads a request. See `Store.read` for `shorten`."""
         request = None
         if REQUEST_ID.fullmatch(request_id):
-            request = await self._read_shared(request_id)
+            request = await (
+                self._read_shared(request_id) if shorten is None else self._read_short(request_id, shorten)
+            )
         if request is None or request.request_id != request_id:
             raise RequestNotFound(
                 "This store has no question with this ID. Check the link. If it's correct, the app may be using a "
@@ -235,6 +239,10 @@ class Service:
             return shared if shared == request else request
 
         return await self._reads.setdefault(request_id, Once()).get(read)
+
+    async def _read_short(self, request_id: str, shorten: Callable[[Request], Request]) -> Request | None:
+        async with self._short_reads.acquire():
+            return await self.store.read_expected(request_path(request_id), Request, shorten)
 
     async def requests_of(self, origin: Origin, found: dict[str, Request] | None = None) -> list[Request]:
         """All requests of an origin, the oldest first. See `list_requests` for `found`."""

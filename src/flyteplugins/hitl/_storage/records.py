@@ -307,13 +307,23 @@ class Request(RequestRecord):
         response_path = rf"{path_by_origin('responses', self.request_id)}\.[a-z2-7]+\.json"
         return super().belongs_at(path) and re.fullmatch(response_path, self.response_path) is not None
 
-    def brief(self) -> Request:
-        """A copy for lists, without the values that may be very large. Never use it to answer or to time out."""
-        question = self.question.model_copy(update={"initial": None, "on_timeout": None})
-        return self.model_copy(update={"question": question})
+    def brief(self, call: str = "") -> BriefRequest:
+        # The schema may be large, too. It contains all the choices, or the arguments of a tool call.
+        question = self.question.model_copy(update={"initial": None, "on_timeout": None, "answer_schema": {}})
+        return BriefRequest(**{**dict(self), "question": question, "call": call})
 
     def is_past_deadline(self, now: datetime) -> bool:
         return self.deadline is not None and now >= self.deadline
+
+
+class BriefRequest(Request):
+    """A request without the values that may be very large. Never store it, or use it to answer or to time out.
+
+    Attributes:
+        call: The beginning of a tool call's arguments, for the inbox.
+    """
+
+    call: str
 
 
 class Response(RequestRecord):

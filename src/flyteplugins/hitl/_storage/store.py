@@ -222,12 +222,14 @@ class Store:
         if content is None or b'"create_only"' not in content:
             raise StoreUnavailable(f"The store {self.url} suddenly seems empty. Check that its server is running.")
 
-    async def read_expected(self, path: str, kind: type[RecordT]) -> RecordT | None:
+    async def read_expected(
+        self, path: str, kind: type[RecordT], shorten: Callable[[RecordT], RecordT] | None = None
+    ) -> RecordT | None:
         """Reads a record that should exist. If it's missing, this makes sure that the store is up."""
-        if (record := await self.read(path, kind)) is not None:
+        if (record := await self.read(path, kind, shorten)) is not None:
             return record
         await self.require_up()
-        return await self.read(path, kind)
+        return await self.read(path, kind, shorten)
 
     async def sizes(self, folder: str) -> dict[str, int]:
         """Returns the size of each object below a folder, by its path.

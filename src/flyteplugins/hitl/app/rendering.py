@@ -31,7 +31,6 @@ from .._core.concurrency import in_thread
 from .._events.links import derive_key
 from .._forms.field_type import FormField
 from .._forms.files import format_size
-from .._forms.form import Form
 from .._forms.validation import label_from_name
 from .._text import invisible_characters, reveal_misleading, truncate
 from ..errors import BodyTooLarge
@@ -163,7 +162,6 @@ _template_names = frozenset(_environment.list_templates())
 _environment.filters.update(
     utc=_in_utc,
     first_line=_first_line,
-    proposed_call=lambda request: Form(request.question.answer_schema).proposed_call(),
     key_for=derive_key,
     humanize=label_from_name,
     as_json=partial(json.dumps, ensure_ascii=False),
