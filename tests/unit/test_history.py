@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import threading
+import weakref
 from collections.abc import Sequence
 from typing import Any
 
 import pytest
 
 from flyteplugins.hitl._events.history import OriginRequests, RequestHistory
-from flyteplugins.hitl._storage.records import Request
-from tests.unit.questions import ORIGIN, FakeClock, question
+from flyteplugins.hitl._events.service import Service
+from flyteplugins.hitl._storage.records import LARGE_BYTES, Request
+from tests.unit.questions import ORIGIN, FakeClock, create_request, question
 
 
 def request(request_id: str, *, name: str = "review", turn: int = 1, key: str | None = None) -> Request:
@@ -80,3 +83,18 @@ def test_concurrent_callers_share_one_lookup() -> None:
     assert len(calls) == 1
     assert len(found) == 80
     assert len(set(map(id, found))) == 1
+
+
+@pytest.mark.asyncio
+async def test_attempts_do_not_keep_large_requests(service: Service) -> None:
+    content = question(str, initial="a" * LARGE_BYTES, max_characters=LARGE_BYTES)
+    attempts, asked = [RequestHistory(), RequestHistory()], []
+    for attempt in attempts:
+        found = await create_request(service, content, idempotency_key="k", earlier=attempt)
+        assert found.question == content
+        asked.append(weakref.ref(found))
+    del found
+    await asyncio.sleep(0)  # The event loop still refers to the result of the last read.
+    gc.collect()
+
+    assert [each() is None for each in asked] == [True, True]

@@ -34,7 +34,7 @@ def was_abandoned(response: Response | None) -> bool:
 
 
 async def list_requests(store: Store, origin_id: str, found: dict[str, Request]) -> list[Request]:
-    """All requests of an origin, the oldest first. Damaged records are skipped.
+    """All requests of an origin, the oldest first. Damaged records are skipped, and large ones become `BriefRequest`.
 
     Args:
         found: Collects the requests by path. After a failure, pass it again to continue instead of starting over.
@@ -45,7 +45,7 @@ async def list_requests(store: Store, origin_id: str, found: dict[str, Request])
             request = await store.read_expected(path, Request)
             # Someone may have copied a record within its folder.
             if request is not None and request_path(request.request_id) == path:
-                found[path] = request
+                found[path] = request.brief() if sizes[path] > LARGE_BYTES else request
 
     sizes = await store.sizes(f"{_FOLDER}/{origin_id}")
     unread = [path for path in sizes if path not in found]
@@ -108,7 +108,7 @@ class OriginRequests:
                 replaced = [each for each in self._places.get(place_of(request), ()) if self._replaces(request, each)]
             if request.idempotency_key is not None and earlier is None and request.request_id not in self._own:
                 # Only a key can be used twice in one attempt, so other requests never need to be found here again.
-                self._places[place_of(request)].append(request)
+                self._places[place_of(request)].append(request.brief())
             self._own.add(request.request_id)
             return earlier, replaced
 

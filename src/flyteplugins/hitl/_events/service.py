@@ -20,6 +20,7 @@ from .._core.types import Channel, Status
 from .._forms.form import Form
 from .._storage.records import (
     REQUEST_ID,
+    BriefRequest,
     Origin,
     Question,
     Request,
@@ -190,6 +191,8 @@ class Service:
         # The task may be killed at any point. So it closes the replaced requests before it creates the new one, and the
         # next attempt closes those that are left.
         earlier, replaced = known.add(request)
+        if isinstance(earlier, BriefRequest):
+            earlier = await self.request(earlier.request_id)
         response = None if earlier is None else await self.response(earlier, verify_missing=True)
         if earlier is not None and response is None and (replaced_by := known.replaced_by(earlier)):
             response = await self.replace(earlier, replaced_by)  # Otherwise, it would close while the caller waits.
