@@ -13,6 +13,7 @@ from flyteplugins.hitl._core.types import Change
 from flyteplugins.hitl._forms.field_type import FormEntries
 from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.validation import InvalidValue
+from flyteplugins.hitl.errors import BodyTooLarge
 from tests.support.shapes import Invoice, Login
 from tests.unit.answer_types import AnswerForm, form_data
 
@@ -210,3 +211,11 @@ class TestFormEntries:
         assert rows.with_row_moved("value", "c", -1).rows("value") == ("a", "c", "b")
         assert rows.with_row_moved("value", "a", -1).rows("value") == ("a", "b", "c")
         assert rows.with_row_moved("value", "c", 1).rows("value") == ("a", "b", "c")
+
+
+def test_an_earlier_answer_with_too_many_empty_rows_is_not_filled_in() -> None:
+    members = {f"member_{number}": {"type": "string"} for number in range(100)}
+    form = Form({"type": "array", "items": {"type": "object", "properties": members}})
+
+    with pytest.raises(BodyTooLarge):
+        form.refill([{}] * 1_000, None, None)

@@ -9,6 +9,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
+from itertools import islice
 from typing import Any, TypeGuard, TypeVar
 from urllib.parse import urlencode
 
@@ -355,7 +356,11 @@ class Form:
 
     def refill(self, value: JsonValue, initial: JsonValue, rows: Rows | None) -> FormEntries:
         """Like `fill`, for an earlier answer. Its rows get their old names, so that `rows` still knows their origin."""
-        entries = self.fill(value)
+        with validation_budget():
+            pairs = tuple(islice(self._type.entries(value, ROOT), MAX_PARTS + 1))
+        if len(pairs) > MAX_PARTS:  # Even an empty row has an entry for each optional member.
+            raise BodyTooLarge("The answer is too large to show in a form. Send a shorter one.")
+        entries = FormEntries(pairs)
         if initial is None or value == initial:
             return entries
         lists = (each for each in self.field(entries).walk(only_chosen=True) if each.keeps_order)
