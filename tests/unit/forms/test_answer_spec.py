@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 import math
 import re
 import sys
@@ -18,6 +19,7 @@ from pydantic import BaseModel, ConfigDict, Field, JsonValue, SecretStr, compute
 from flyteplugins.hitl._core import types
 from flyteplugins.hitl._core.types import register
 from flyteplugins.hitl._forms.answer_spec import spec_for
+from flyteplugins.hitl._forms.form import check_sendable
 from flyteplugins.hitl._forms.python_values import infer_type
 from flyteplugins.hitl._forms.validation import InvalidValue
 from flyteplugins.hitl.errors import InvalidParameter, UnsupportedType
@@ -270,6 +272,19 @@ def test_rows_with_different_keys_do_not_get_a_field_for_every_key() -> None:
     rows = [{f"key {number}": date(2026, 1, 1) if number % 2 else 0} for number in range(100)]
 
     assert infer_type(rows) == list[dict[str, int | date]]
+
+
+def test_empty_rows_do_not_each_visit_the_members_of_a_full_one() -> None:
+    def calls(empty_rows: int, members: int) -> int:
+        full = {f"key {number}": "a" if number % 2 else 1 for number in range(members)}
+        value = {"day": date(2026, 1, 1), "rows": [*[None] * empty_rows, full]}
+        with cProfile.Profile() as profile:
+            answer = spec(infer_type(value)).with_initial(value)
+            check_sendable(answer.form(), answer.initial.json, max_bytes=1_000_000)
+        return sum(each.callcount for each in profile.getstats())
+
+    calls(1, 2)  # The first call imports modules.
+    assert calls(200, 200) < 1.2 * (calls(200, 2) + calls(1, 200))
 
 
 @pytest.mark.parametrize("marker", [typing_extensions.NotRequired, typing_extensions.Required])

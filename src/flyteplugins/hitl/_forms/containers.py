@@ -32,6 +32,7 @@ from .field_type import (
 )
 from .scalars import ClockType, parse_datetime, parse_duration, validate_unicode
 from .validation import (
+    ROOT,
     InvalidValue,
     Node,
     ValidationProblems,
@@ -251,7 +252,12 @@ class ObjectType(CompoundType):
             yield from self._all_extras.entries(extras, f"{name}.{_EXTRAS}")
 
     def blank(self, name: str) -> Iterator[Pair]:
-        yield from self.entries(self.node.get("default"), name)
+        return ((name + suffix, text) for suffix, text in self._blank)
+
+    @cached_property
+    def _blank(self) -> tuple[Pair, ...]:
+        """Cached, because each empty row of a list needs it, and an object may have thousands of members."""
+        return tuple((at.removeprefix(ROOT), text) for at, text in self.entries(self.node.get("default"), ROOT))
 
     def field(self, context: FieldContext) -> FormField:
         members = []

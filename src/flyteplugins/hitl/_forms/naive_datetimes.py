@@ -28,9 +28,8 @@ def with_naive_datetimes(schema: Schema, *values: JsonValue) -> Schema:
         InvalidValue: The values have both kinds of time for the same field.
     """
     changed = deepcopy(schema)
-    found = [
-        each for value in values if value is not None for each in _datetimes(changed, changed.get("$defs", {}), value)
-    ]
+    definitions, done = changed.get("$defs", {}), set[int]()
+    found = [each for value in values if value is not None for each in _datetimes(changed, definitions, value, done)]
     for field, _ in found:  # An earlier call may have known only some of the values.
         field["format"] = "date-time"
         field.pop(AWARE, None)
@@ -43,26 +42,28 @@ def with_naive_datetimes(schema: Schema, *values: JsonValue) -> Schema:
     return changed
 
 
-def _datetimes(schema: Any, definitions: Any, value: JsonValue) -> Iterator[tuple[Schema, bool | None]]:
+def _datetimes(schema: Any, definitions: Any, value: JsonValue, done: set[int]) -> Iterator[tuple[Schema, bool | None]]:
     """Yields the schema of each plain `datetime` in a value, and whether it has a time zone; `None` if it's empty."""
     if not isinstance(schema, dict):
         return
     if value in (None, [], {}):
-        yield from ((each, None) for each in _empty_fields(schema, definitions, set()))
+        if id(schema) not in done:  # Each empty row has the same fields.
+            done.add(id(schema))
+            yield from ((each, None) for each in _empty_fields(schema, definitions, set()))
         return
     if "$ref" in schema:
-        yield from _datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value)
+        yield from _datetimes(definitions.get(schema["$ref"].rpartition("/")[2]), definitions, value, done)
     if _is_plain(schema) and (match := _DATETIME.fullmatch(str(value))):
         yield schema, bool(match["zone"])
     for variant in _variants(schema, value):
-        yield from _datetimes(variant, definitions, value)
+        yield from _datetimes(variant, definitions, value, done)
     for name, each in (dict.fromkeys(_empty_members(schema)) | value).items() if isinstance(value, dict) else ():
-        yield from _datetimes(schema.get(KEYS), definitions, name)
+        yield from _datetimes(schema.get(KEYS), definitions, name, done)
         member = schema.get("properties", {}).get(name, schema.get("additionalProperties"))
-        yield from _datetimes(member, definitions, each)
+        yield from _datetimes(member, definitions, each, done)
     for number, each in enumerate(value if isinstance(value, list) else ()):
         fixed = schema.get("prefixItems", ())
-        yield from _datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each)
+        yield from _datetimes(fixed[number] if number < len(fixed) else schema.get("items"), definitions, each, done)
 
 
 def _is_plain(schema: Schema) -> bool:
