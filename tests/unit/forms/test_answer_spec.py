@@ -274,6 +274,13 @@ def test_rows_with_different_keys_do_not_get_a_field_for_every_key() -> None:
     assert infer_type(rows) == list[dict[str, int | date]]
 
 
+def test_an_integer_may_be_too_large_for_the_floats_next_to_it() -> None:
+    value = {"day": date(2026, 1, 1), "sizes": [1.5, 10**400]}
+    answer = spec(infer_type(value)).with_initial(value)
+
+    assert answer.from_json(answer.initial.json) == value
+
+
 def test_empty_rows_do_not_each_visit_the_members_of_a_full_one() -> None:
     def calls(empty_rows: int, members: int) -> int:
         full = {f"key {number}": "a" if number % 2 else 1 for number in range(members)}

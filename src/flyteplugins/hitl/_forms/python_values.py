@@ -12,6 +12,9 @@ from typing_extensions import NotRequired, TypedDict
 
 from .stable import in_order
 
+_MAX_EXACT = 2**53
+"""A float can hold each integer up to this one."""
+
 
 def as_python(value: Any) -> Any:
     """Converts values of NumPy and pandas to native Python ones. Other values stay as they are."""
@@ -58,7 +61,7 @@ def _is_json(value: object) -> bool:
 def _type_of_all(values: Sequence[Any]) -> Any:
     present = [value for value in map(as_python, values) if not is_missing(value)]
     kinds = list(dict.fromkeys(map(_kind_of, present)))
-    if set(kinds) == {int, float} and all(float(value) == value for value in present):
+    if set(kinds) == {int, float} and all(type(value) is float or abs(value) <= _MAX_EXACT for value in present):
         kinds = [float]
     types = [_type_of_kind(kind, [value for value in present if _kind_of(value) is kind]) for kind in kinds]
     if len(present) < len(values):
