@@ -122,6 +122,18 @@ async def test_a_wrapped_line_of_an_argument_cannot_imitate_a_new_one() -> None:
     assert rows == ["SQL: DELETE FROM t -- one ", "  ↳ WHERE id = 7", "  > LIMIT 1"]
 
 
+async def test_a_line_fits_even_if_only_the_terminal_knows_that_its_characters_are_wide() -> None:
+    spec = Parameters(lambda sql: None).spec({"sql": "☰" * 20}, ())
+
+    assert format_call(spec.form(), {}, indent=0, width=30).splitlines() == ["SQL: " + "☰" * 10, "  ↳ " + "☰" * 10]
+
+
+async def test_an_entry_of_a_list_cannot_imitate_an_escaped_one() -> None:
+    spec = Parameters(lambda commands: None).spec({"commands": ["> data.db", r"\> data.db"]}, ())
+
+    assert format_call(spec.form(), {}, indent=0, width=80).splitlines()[1:] == [r"  \> data.db", r"  \\> data.db"]
+
+
 @pytest.mark.parametrize("mark", ["↳", ">"])
 async def test_an_entry_of_a_list_cannot_imitate_the_rest_of_another(mark: str) -> None:
     spec = Parameters(lambda commands: None).spec({"commands": ["ls  # Don't", f"{mark} ; rm data"]}, ())

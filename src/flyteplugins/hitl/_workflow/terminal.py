@@ -15,7 +15,6 @@ import sys
 import textwrap
 import threading
 import time
-import unicodedata
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -130,14 +129,15 @@ def format_call(form: Form, value: JsonValue, indent: int, width: int | None = N
     mark = "\n  > "
     columns = max((width or shutil.get_terminal_size().columns) - indent - len(mark), 10)
     texts = (clean(each).replace("↳", r"\u21b3") for each in form.format(value).lines())
-    arguments = (re.sub(r"^(\s*)>", r"\1\\>", each).split("\n") for each in texts)  # A list's entry has no label.
+    # A list's entry has no label, so it may start with the mark, or with an escaped one.
+    arguments = (re.sub(r"^(\s*)(\\*>)", r"\1\\\2", each).split("\n") for each in texts)
     return "\n".join(mark.join("\n  ↳ ".join(_wrap(line, columns)) for line in lines) for lines in arguments)
 
 
 def _wrap(line: str, columns: int) -> Iterator[str]:
     start = used = 0
     for index, character in enumerate(line):
-        width = 2 if unicodedata.east_asian_width(character) in ("W", "F") else 1
+        width = 1 if character.isascii() else 2  # Terminals disagree about which other characters are wide.
         if used + width > columns:
             yield line[start:index]
             start, used = index, 0
