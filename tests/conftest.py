@@ -13,6 +13,7 @@ import pytest
 from httpx._transports import default as _transports
 from hypothesis import HealthCheck, settings
 
+from tests.support.processes import kill_port_keepers
 from tests.support.stores import RunningStore, azurite, ministack, seaweedfs
 
 # Shows the values in failed assertions.
@@ -38,6 +39,12 @@ def pytest_collection_finish() -> None:
     # Otherwise, each garbage collection would go through all imported libraries again.
     gc.freeze()
     gc.enable()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _no_keepers_left(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    yield
+    kill_port_keepers(tmp_path_factory.getbasetemp())
 
 
 @pytest.fixture(scope="session")

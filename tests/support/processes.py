@@ -148,6 +148,24 @@ def server_process(
         process.stop()
 
 
+def port_keepers(folder: Path) -> list[int]:
+    """Returns the processes that keep the ports of scripts whose home is in a folder."""
+    found = []
+    for command in Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            pid = int(command.parent.name)
+            # A session's leader only starts the keeper.
+            if f"port_keeper.py\0{folder}/".encode() in command.read_bytes() and os.getsid(pid) != pid:
+                found.append(pid)
+    return found
+
+
+def kill_port_keepers(folder: Path) -> None:
+    for pid in port_keepers(folder):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+
+
 def killed_with_parent() -> list[str]:
     """Returns a command prefix that kills the command when this process ends, even if it's killed."""
     return [sys.executable, "-I", "-S", "-c", _EXEC, str(os.getpid())] if sys.platform == "linux" else []

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import os
-import queue
 import re
 import socket
 import subprocess
@@ -14,7 +12,7 @@ import time
 import webbrowser
 from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 from urllib.parse import urljoin, urlsplit
 
@@ -22,11 +20,8 @@ import httpx
 import pytest
 
 from flyteplugins.hitl import show
-from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.links import Links
-from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._flyte.endpoint import ServerKind, is_script_app, probe
-from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.app import embedded, ports
 from tests.support.cli import hitl
 from tests.support.processes import free_port
@@ -58,7 +53,7 @@ def test_a_launcher_that_finishes_quickly_does_not_cause_a_second_tab(monkeypatc
     monkeypatch.setattr(webbrowser, "_tryorder", ["xdg-open", "gio"])
     monkeypatch.setattr(webbrowser, "get", lambda *_: Launcher("xdg-open"))
 
-    assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/", keep_port=False))
     assert len(opened) == 1
 
 
@@ -81,7 +76,7 @@ def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_soc
     monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", connect)
     monkeypatch.setattr(embedded, "is_own_connection", lambda *ends: searches.append(ends))
-    assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/", keep_port=False))
     assert not searches
 
 
@@ -138,9 +133,8 @@ def test_an_unread_reply_is_found_even_if_the_table_of_all_sockets_skips_it(monk
         browser.connect((ports.LOOPBACK, port))
         with planter, planter.accept()[0] as accepted:
             accepted.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
-        listener, reserved = ports.take_port(port)
-        with listener, reserved:
-            assert listener.getsockname()[1] != port
+        with closing(ports.take_port(port)) as taken:
+            assert taken.number != port
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has such connections.")
@@ -153,9 +147,8 @@ def test_a_script_avoids_a_port_to_which_a_browser_is_still_connected() -> None:
         stranger.listen()
         browser.connect((ports.LOOPBACK, port))
         stranger.close()
-        listener, reserved = ports.take_port(port)
-        with listener, reserved:
-            assert listener.getsockname()[1] != port
+        with closing(ports.take_port(port)) as taken:
+            assert taken.number != port
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets a listener move to another port.")
@@ -170,9 +163,8 @@ def test_a_script_avoids_a_port_with_a_half_open_connection(monkeypatch: pytest.
         client.connect((ports.LOOPBACK, port))
         stranger.shutdown(socket.SHUT_RD)
         stranger.listen()  # On another port.
-        listener, reserved = ports.take_port(port)
-        with listener, reserved:
-            assert listener.getsockname()[1] != port
+        with closing(ports.take_port(port)) as taken:
+            assert taken.number != port
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has half-open connections to check for.")
@@ -190,8 +182,7 @@ def test_a_port_is_reserved_before_it_is_checked(monkeypatch: pytest.MonkeyPatch
         return False
 
     monkeypatch.setattr(ports, "_has_half_open_connection", check)
-    listener, reserved = ports.take_port(None)
-    with listener, reserved:
+    with closing(ports.take_port(None)):
         assert set(is_reserved) == {True}
 
 
@@ -209,9 +200,8 @@ def test_a_script_avoids_a_port_with_a_reply_that_was_sent_at_the_last_moment(mo
             return ports.bind(host, wanted)
 
         monkeypatch.setattr(ports, "bind", plant_and_bind)
-        listener, reserved = ports.take_port(port)
-        with listener, reserved:
-            assert listener.getsockname()[1] != port
+        with closing(ports.take_port(port)) as taken:
+            assert taken.number != port
 
 
 def test_a_reply_with_an_invalid_redirect_does_not_crash_the_search_for_an_app() -> None:
@@ -221,13 +211,12 @@ def test_a_reply_with_an_invalid_redirect_does_not_crash_the_search_for_an_app()
 
 def test_other_users_cannot_steer_a_new_script_to_a_port() -> None:
     """Linux would only offer every other port of a range, and they could take all of those but one."""
-    taken = set()
+    remainders = set()
     for _ in range(40):
-        listener, reserved = ports.take_port(None)
-        with listener, reserved:
-            taken.add(listener.getsockname()[1] % 2)
+        with closing(ports.take_port(None)) as taken:
+            remainders.add(taken.number % 2)
 
-    assert taken == {0, 1}
+    assert remainders == {0, 1}
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux lets another user bind the same address.")
@@ -260,62 +249,7 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
 
     monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", open_browser)
-    assert asyncio.run(embedded.open_link("http://127.0.0.1/"))
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can tell who connects.")
-@pytest.mark.asyncio
-async def test_a_flood_cannot_make_a_command_give_up_the_port_that_its_browser_waits_for(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    opened: queue.Queue[str] = queue.Queue()
-
-    def flood(address: str) -> bool:
-        with monkeypatch.context() as patch:
-            patch.setattr(os, "getuid", lambda: -1)  # Now this process counts as another user.
-            for _ in range(128):
-                with socket.create_connection((ports.LOOPBACK, urlsplit(address).port or 0)) as connection:
-                    assert not connection.recv(1)
-        opened.put(address)
-        return True
-
-    monkeypatch.setattr(embedded, "_start_browser", flood)
-    monkeypatch.setattr(embedded, "_START_SECONDS", 0.01)
-    opening = asyncio.create_task(embedded.open_link("http://127.0.0.1/"))
-    address = await asyncio.to_thread(opened.get, timeout=30)
-    await asyncio.wait([opening], timeout=0.5)
-
-    assert (await asyncio.to_thread(httpx.get, address)).is_redirect
-    assert await opening
-    assert caplog.text.count("Another user is flooding") == 1
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can tell who connects.")
-def test_a_script_keeps_the_last_ports_that_opened_the_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    opened: queue.Queue[str] = queue.Queue()
-
-    def open_browser(address: str) -> bool:
-        opened.put(address)
-        return True
-
-    def open_tab() -> str:
-        app.open_browser("key")
-        address = opened.get(timeout=30)
-        assert httpx.get(address).is_redirect
-        return address
-
-    monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
-    monkeypatch.setattr(webbrowser, "open", open_browser)
-    monkeypatch.setattr(embedded, "_has_screen", lambda: True)
-    app = embedded.EmbeddedApp(Service(Store.at(str(tmp_path))), Settings())
-
-    tabs = [open_tab() for _ in range(10)]
-    gc.collect()  # asyncio only holds weak references to tasks.
-
-    socket.create_connection((ports.LOOPBACK, urlsplit(tabs[2]).port or 0)).close()
-    with pytest.raises(ConnectionRefusedError):
-        socket.create_connection((ports.LOOPBACK, urlsplit(tabs[0]).port or 0))
-    app.stop()
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/", keep_port=False))
 
 
 def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -328,23 +262,21 @@ def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypa
         return listener
 
     monkeypatch.setattr(ports, "bind", bind_and_connect)
-    listener, reserved = ports.take_port(port)
-    with listener, reserved, clients[0]:
-        assert listener.getsockname()[1] == port
+    with closing(ports.take_port(port)) as taken, clients[0]:
+        assert taken.number == port
 
 
 def test_a_client_that_connects_to_the_new_app_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
     port, reserve = free_port(), ports._reserve_ipv6
     with ExitStack() as clients:
 
-        def connect_and_reserve(taken: int, reserved: ExitStack) -> bool:
-            clients.enter_context(socket.create_connection((ports.LOOPBACK, taken)))
-            return reserve(taken, reserved)
+        def connect_and_reserve(taken: ports.Port) -> bool:
+            clients.enter_context(socket.create_connection((ports.LOOPBACK, taken.number)))
+            return reserve(taken)
 
         monkeypatch.setattr(ports, "_reserve_ipv6", connect_and_reserve)
-        listener, reserved = ports.take_port(port)
-        with listener, reserved:
-            assert listener.getsockname()[1] == port
+        with closing(ports.take_port(port)) as taken:
+            assert taken.number == port
 
 
 def test_a_script_gets_its_port_again_while_its_old_connections_are_closing(tmp_path: Path) -> None:

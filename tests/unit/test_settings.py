@@ -43,6 +43,7 @@ def test_every_setting_has_a_variable() -> None:
         "max_upload_bytes": 3000,
         "progress": False,
         "open_browser": False,
+        "keep_port": False,
         "fsync": False,
         "public_address": "https://hitl.example.org",
         "check_endpoint": False,

@@ -140,6 +140,7 @@ class Settings:
     max_upload_bytes: int = _integer_setting(1024 * 1024 * 1024)
     progress: bool = _setting(True, _boolean)
     open_browser: bool = _setting(True, _boolean)
+    keep_port: bool = _setting(True, _boolean)
     fsync: bool = _setting(True, _boolean)
     public_address: str | None = _setting(None, parse_address)
     check_endpoint: bool = _setting(True, _boolean)

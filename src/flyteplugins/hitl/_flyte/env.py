@@ -249,6 +249,7 @@ def configure(
     max_upload_bytes: int | None = None,
     progress: bool | None = None,
     open_browser: bool | None = None,
+    keep_port: bool | None = None,
     fsync: bool | None = None,
     public_address: str | None = None,
     check_endpoint: bool | None = None,
@@ -278,6 +279,8 @@ def configure(
         max_upload_bytes: The maximum size of an uploaded file, in bytes.
         progress: Whether a script reads answers from its terminal, and prints how each question ended.
         open_browser: Whether a script opens its questions in a browser, if its terminal is on a machine with a screen.
+        keep_port: On Linux, whether a small background process keeps a script's port after the script has ended, so
+            that its open tabs can't reach another user's program.
         fsync: Whether writes to a store in a local folder wait until the data is on the disk. Without it, a power
             failure may lose accepted answers.
         public_address: The app's address for links, if it differs from the one that the workflow uses.

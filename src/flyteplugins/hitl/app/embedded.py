@@ -16,7 +16,7 @@ import sys
 import threading
 import webbrowser
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import Any
 from urllib.parse import urlencode
@@ -33,8 +33,7 @@ from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of
 logger = logging.getLogger("flyteplugins.hitl")
 
 _START_SECONDS = 60.0  # How long a browser has to start.
-_FLOOD_CONNECTIONS = 100  # Fewer than it takes to fill a listener's queue.
-_KEPT_PORTS = 8  # Each run opens a tab, and each tab's port takes five file descriptors.
+_MAX_REDIRECTS = 4  # Each run opens a tab, which needs a port until the browser has started.
 _JOIN_SECONDS = 20.0  # Longer than the server's own limit, in case the disk hangs.
 
 
@@ -47,8 +46,8 @@ class EmbeddedApp:
     def __init__(self, service: Service, settings: Settings, preferred_port: int | None = None) -> None:
         self._service = service
         self._settings = settings
-        self._listener, self._reserved = take_port(preferred_port)
-        self.port: int = self._listener.getsockname()[1]
+        self._port = take_port(preferred_port, use_keepers=settings.keep_port)
+        self.port = self._port.number
         self._connections: set[Any] = set()
         self._redirects: list[Future[bool]] = []
         if hasattr(os, "register_at_fork"):
@@ -75,8 +74,8 @@ class EmbeddedApp:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
         if _has_screen():
             url = f"{self.endpoint}/next?{urlencode({'inbox': inbox_key})}"
-            self._redirects.append(background.submit(partial(open_link, url, keep_port=True)))
-            while len(self._redirects) > _KEPT_PORTS:
+            self._redirects.append(background.submit(partial(open_link, url, keep_port=self._settings.keep_port)))
+            while len(self._redirects) > _MAX_REDIRECTS:
                 self._redirects.pop(0).cancel()
 
     def stop(self) -> None:
@@ -84,13 +83,12 @@ class EmbeddedApp:
         self._is_stopped.set()
         if self._thread.ident is not None:
             self._thread.join(_JOIN_SECONDS)
-        self._reserved.close()
+        self._port.close()
         for each in self._redirects:
             each.cancel()
 
     def _close_sockets(self) -> None:
-        self._listener.close()
-        self._reserved.close()
+        self._port.close()
         connections, self._connections = self._connections, set()  # A later fork must skip reused descriptors.
         for connection in tuple(connections):
             # Replace it instead of closing it, because its socket object would close the descriptor again.
@@ -98,29 +96,28 @@ class EmbeddedApp:
                 os.dup2(nothing.fileno(), connection.transport.get_extra_info("socket").fileno(), inheritable=False)
 
     def _run(self) -> None:
+        if _has_terminal():  # Otherwise, the server does this at the first visit. Most such scripts never get one.
+            self._port.keep()
+
         from .server import EmbeddedServer
 
         if hasattr(signal, "SIGPIPE"):
             # If the script has restored the default handler, a client could kill it by hanging up.
             signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGPIPE})
-        server = EmbeddedServer(self._service, self._settings, self._is_stopped)
+        server = EmbeddedServer(self._service, self._settings, self._is_stopped, self._port.keep)
         self._connections = server.server_state.connections
-        server.run([self._listener])
+        server.run([self._port.listener])
 
 
-async def open_link(url: str, *, keep_port: bool = False) -> bool:
+async def open_link(url: str, *, keep_port: bool) -> bool:
     """Opens a link in the browser, and returns whether that worked.
 
     Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
-    If they flood that address, this warns and waits for the browser indefinitely. With a time limit, they could
-    delay its connection until the port is free, and take it.
 
     Args:
-        keep_port: On Linux, keeps the address's port until the call is canceled. The tab has that address until the app
-            replies, so a reload could otherwise reach another user's program.
+        keep_port: Whether a keeper gets that address's port. Other users can delay the browser until this has returned.
     """
     path, is_open, loop = f"/{secrets.token_urlsafe(16)}", asyncio.Event(), asyncio.get_running_loop()
-    rejected = 0
 
     async def redirect(client: socket.socket) -> None:
         with client, suppress(OSError):
@@ -129,12 +126,11 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
                 is_open.set()
 
     async def accept() -> None:
-        nonlocal rejected
         # One at a time, so that other users can't use up the files of this process.
         while True:
             try:
-                client, address = await loop.sock_accept(listener)
-            except OSError:  # Such as too many open files. Giving up would free the port.
+                client, address = await loop.sock_accept(port.listener)
+            except OSError:  # Such as too many open files.
                 await asyncio.sleep(0.1)
                 continue
             with client:
@@ -144,26 +140,17 @@ async def open_link(url: str, *, keep_port: bool = False) -> bool:
                     is_own = await in_thread(is_own_connection, address, server)
                 if is_own:
                     tasks.append(asyncio.create_task(redirect(client.dup())))
-                elif (rejected := rejected + 1) == _FLOOD_CONNECTIONS:
-                    logger.warning(
-                        "Another user is flooding the address that opens your browser. If the new tab is blank, "
-                        "close it now, or it may load that user's page."
-                    )
             await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
-    listener, reserved = await in_thread(take_port, None)
-    with listener, reserved:
-        listener.setblocking(False)
-        server = listener.getsockname()
+    with closing(await in_thread(partial(take_port, None, use_keepers=keep_port))) as port:
+        await in_thread(port.keep)
+        port.listener.setblocking(False)
+        server = (LOOPBACK, port.number)
         knows_owners = owner_of(server, (LOOPBACK, 0), LISTENING) is not None
         tasks = [asyncio.create_task(accept())]
         try:
-            has_started = await in_daemon_thread(_start_browser, f"http://{LOOPBACK}:{server[1]}{path}")
-            if keep_port and knows_owners:  # Without `knows_owners`, other users could pile up connections.
-                await tasks[0]  # Until canceled.
-            if has_started and not await wait_for_event(is_open, _START_SECONDS) and rejected >= _FLOOD_CONNECTIONS:
-                await is_open.wait()
-            return has_started and is_open.is_set()
+            has_started = await in_daemon_thread(_start_browser, f"http://{LOOPBACK}:{port.number}{path}")
+            return has_started and await wait_for_event(is_open, _START_SECONDS)
         finally:
             for task in tasks:
                 task.cancel()
@@ -180,12 +167,14 @@ def _start_browser(address: str) -> bool:
     return webbrowser.open(address)
 
 
-def _has_screen() -> bool:
-    if any(map(os.environ.get, ("CI", "SSH_CONNECTION", "SSH_TTY"))):
-        return False
+def _has_terminal() -> bool:
     try:
-        if not sys.stdout.isatty():
-            return False
+        return sys.stdout.isatty() and not os.environ.get("CI")
     except (AttributeError, ValueError):  # It is missing, closed, or not a file.
+        return False
+
+
+def _has_screen() -> bool:
+    if not _has_terminal() or any(map(os.environ.get, ("SSH_CONNECTION", "SSH_TTY"))):
         return False
     return sys.platform in ("darwin", "win32") or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY")))

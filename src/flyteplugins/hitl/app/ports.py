@@ -8,11 +8,13 @@ import secrets
 import socket
 import struct
 import sys
+import threading
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from ..errors import AppUnavailable
+from . import port_keeper
 
 LOOPBACK = "127.0.0.1"
 
@@ -34,96 +36,137 @@ _MAX_FOREIGN_CLIENTS = 8
 """With 16 connections to a port, another user could split the kernel's list of them into parts, and hide one."""
 
 
-def take_port(preferred: int | None) -> tuple[socket.socket, ExitStack]:
-    """Listens on a port on which no other user can get a browser's requests. Also returns its reservations."""
+class Port:
+    """A listener, and the sockets that keep other users off its port.
+
+    Args:
+        needs_keeper: Whether `keep` should start a keeper.
+    """
+
+    def __init__(self, listener: socket.socket, *reservations: socket.socket, needs_keeper: bool = False) -> None:
+        self.listener = listener
+        self.number: int = listener.getsockname()[1]
+        self._reservations = list(reservations)
+        self._needs_keeper = needs_keeper
+        self._lock = threading.Lock()
+
+    def new_socket(self, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:
+        """Returns a socket that closes with this port."""
+        self._reservations.append(new := socket.socket(family))
+        return new
+
+    def keep(self) -> None:
+        """Keeps the port after this process has ended. Call it before a browser gets the address."""
+        with self._lock:
+            needs_keeper, self._needs_keeper = self._needs_keeper, False
+            if needs_keeper and (lease := port_keeper.keep(self.listener, self._reservations)):
+                self._reservations.append(lease)
+
+    def close(self) -> None:
+        for each in (self.listener, *self._reservations):
+            each.close()
+
+
+def take_port(preferred: int | None, *, use_keepers: bool = False) -> Port:
+    """Listens on a port on which no other user can get a browser's requests.
+
+    Args:
+        use_keepers: Whether to borrow a port from a keeper if possible, and whether `Port.keep` starts one.
+    """
+    use_keepers = use_keepers and port_keeper.is_supported()
+    kept = port_keeper.kept_ports() if use_keepers else []
     # A client that connects before the port is reserved makes the reservation fail, so try the preferred one again.
     tries = [preferred] * _TRIES if preferred else []
     # Pick at random. Otherwise, another user could take all other ports, and force us onto one that they control in the
     # browser.
-    for port in (*tries, *secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
-        if _has_suspect_clients(port, is_listening=False):
+    for number in (*tries, *kept.copy(), *secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
+        if number in kept:
+            kept.remove(number)
+            if sockets := port_keeper.borrow(number):
+                return Port(*sockets)  # Nobody else has had it since it was checked.
+        if _has_suspect_clients(number, is_listening=False):
             continue
         with ExitStack() as unsafe:
             try:
-                listener, reserved = unsafe.enter_context(bind(LOOPBACK, port)), unsafe.enter_context(ExitStack())
-                is_clean = _reserve(listener, reserved)
+                port = unsafe.enter_context(closing(Port(bind(LOOPBACK, number), needs_keeper=use_keepers)))
+                is_clean = _reserve(port)
             except OSError as error:
                 if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
                     raise
                 continue
-            if is_clean and not _has_suspect_clients(port, is_listening=True):
+            if is_clean and not _has_suspect_clients(number, is_listening=True):
                 unsafe.pop_all()
-                return listener, reserved
+                return port
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
 
 
-def take_address(host: str, port: int) -> tuple[socket.socket, ExitStack]:
+def take_address(host: str, number: int) -> Port:
     """Listens on the given address, with less protection than `take_port`. Raises `OSError` if the port is in use."""
     with ExitStack() as on_error:
-        listener, reserved = on_error.enter_context(bind(host, port)), on_error.enter_context(ExitStack())
-        if host == "0.0.0.0" and not _reserve_ipv6(listener.getsockname()[1], reserved):  # noqa: S104
+        port = on_error.enter_context(closing(Port(bind(host, number))))
+        if host == "0.0.0.0" and not _reserve_ipv6(port):  # noqa: S104
             raise OSError("another program has this port on IPv6, which browsers try first")
         if sys.platform == "linux":  # Lets `take_port` reuse the port while old connections are still closing.
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+            port.listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         on_error.pop_all()
-        return listener, reserved
+        return port
 
 
-def _reserve(listener: socket.socket, reserved: ExitStack) -> bool:
-    """Keeps others off a listener's port. `False` if someone has a socket or a half-open connection on it."""
-    port = listener.getsockname()[1]
+def _reserve(port: Port) -> bool:
+    """Keeps others off a port. `False` if someone has a socket or a half-open connection on it."""
     if sys.platform == "linux":  # Right away, because a client that connects before this makes the reservation fail.
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        port.listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
 
     def bind_all() -> bool:
         # IPv6 first. On many kernels, a socket on IPv6 lets its owner bypass the reservation for IPv4.
-        return _reserve_ipv6(port, reserved) and _reserve_ipv4(listener, reserved)
+        return _reserve_ipv6(port) and _reserve_ipv4(port)
 
     # No connection to another listener can start after the first round. One that completes makes the second one fail.
-    return bind_all() and (sys.platform != "linux" or (not _has_half_open_connection(port) and bind_all()))
+    return bind_all() and (sys.platform != "linux" or (not _has_half_open_connection(port.number) and bind_all()))
 
 
-def _reserve_ipv4(listener: socket.socket, reserved: ExitStack) -> bool:
-    """Keeps others from binding a listener's port on any address. `False` if someone already has.
+def _reserve_ipv4(port: Port) -> bool:
+    """Keeps others from binding a port on any address. `False` if someone already has.
 
     Linux allows that, and doesn't list such a socket. Its owner could take a browser's connection by connecting to it.
     """
-    if sys.platform != "linux" or _bind_next_to(listener, reserved, ""):
+    if sys.platform != "linux" or _bind_next_to(port, ""):
         return True
     # In sandboxes that imitate Linux, this may fail for every port. Try many, because others may disturb a few.
     return not any(_can_reserve_a_new_port() for _ in range(20))
 
 
 def _can_reserve_a_new_port() -> bool:
-    with socket.socket() as unshared, ExitStack() as trial:
-        port = secrets.choice(_RANDOM_PORTS)
-        if not _reserve_ipv6(port, trial):
+    with closing(Port(socket.socket())) as trial:
+        trial.number = secrets.choice(_RANDOM_PORTS)
+        if not _reserve_ipv6(trial):
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
-        unshared.bind(("", port))  # On all addresses and without listening, so that nobody can bind it or connect.
-        return _bind_next_to(unshared, trial, LOOPBACK)
+        # On all addresses and without listening, so that nobody can bind it or connect.
+        trial.listener.bind(("", trial.number))
+        return _bind_next_to(trial, LOOPBACK)
 
 
-def _bind_next_to(listener: socket.socket, reserved: ExitStack, host: str) -> bool:
+def _bind_next_to(port: Port, host: str) -> bool:
     # Unlike `SO_REUSEADDR`, this option only shares a port with the same user. Connections inherit it, so the closed
     # ones of an earlier run don't count.
-    second = reserved.enter_context(socket.socket())
+    second = port.new_socket()
     try:
-        for each in (listener, second):
+        for each in (port.listener, second):
             each.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-        second.bind((host, listener.getsockname()[1]))
+        second.bind((host, port.number))
     except OSError:
         return False
     return True
 
 
-def _reserve_ipv6(port: int, reserved: ExitStack) -> bool:
+def _reserve_ipv6(port: Port) -> bool:
     """Keeps others off a port on IPv6, which browsers and SSH try first for `localhost`. `False` if it's taken."""
     try:
-        holder = reserved.enter_context(socket.socket(socket.AF_INET6))
+        holder = port.new_socket(socket.AF_INET6)
         holder.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         if sys.platform == "linux":
             holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-        holder.bind((_IPV6_HOST, port))
+        holder.bind((_IPV6_HOST, port.number))
     except OSError as error:
         return error.errno not in (errno.EADDRINUSE, errno.EMFILE)  # Otherwise, there is no IPv6.
     return True

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+from contextlib import closing
 
 import rich_click as click
 
@@ -38,12 +39,11 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
         url, source = find_store(store, settings)
         service = None if no_default_store and source == "default" else Service(open_store(url, settings))
         is_local = host in (ports.LOOPBACK, "localhost")
-        listener, reserved = ports.take_port(port) if is_local else ports.take_address(host, port)
-        actual_port = listener.getsockname()[1]
+        taken = ports.take_port(port) if is_local else ports.take_address(host, port)
+        actual_port = taken.number
         if port not in (0, actual_port):
             if not ports.is_own_port(port):
-                listener.close()
-                reserved.close()
+                taken.close()
                 raise HitlError(
                     f"Port {port} may belong to another user, who could read your links. If you just stopped a program "
                     "on it, close its browser tabs and clients, and wait a minute. Otherwise, use another --port."
@@ -55,8 +55,8 @@ def serve(host: str, port: int, no_default_store: bool, store: str | None, as_js
             content = {"endpoint": address, "store": None if service is None else service.store.url}
             run_sync(print_message(json.dumps(content) if as_json else address))
 
-        with reserved:
-            server.serve(service, settings, listener, on_listening=print_address, is_local=is_local)
+        with closing(taken):
+            server.serve(service, settings, taken.listener, on_listening=print_address, is_local=is_local)
     except HitlError as error:
         output.fail(error)
     except OSError as error:

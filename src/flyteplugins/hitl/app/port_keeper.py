@@ -1,0 +1,193 @@
+"""Keeps a script's port after the script has ended, so that no other user can listen on it. Only works on Linux.
+
+A browser tab outlives its script, and contacts the port again when someone reloads it or returns to it. Another user's
+program could then get the link, or attack the browser. So the script hands its sockets to a *keeper*: a small process
+that runs this file. The keeper tells browsers that the script has ended, and lends the sockets to later scripts, one at
+a time. So a user only has as many keepers as they have needed ports at once.
+
+A keeper listens on a Unix socket in `~/.flyte/hitl-ports`, and sends its sockets to whoever connects. That connection
+is the *lease*. It closes however the script ends, and the keeper then takes over again.
+
+A keeper runs for weeks, so this module only imports the standard library.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import os
+import platform
+import selectors
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+logger = logging.getLogger("flyteplugins.hitl")
+
+_IDLE_SECONDS = 30 * 24 * 3600.0
+_CHECK_SECONDS = 10.0  # How soon a keeper notices that its file was deleted.
+_REPLY_SECONDS = 5.0  # How long a script waits for a keeper.
+_MAX_SOCKETS = 16
+_MAX_CLIENTS = 64
+
+_ENDED = b"""\
+HTTP/1.1 503 Service Unavailable\r
+Content-Type: text/plain; charset=utf-8\r
+Cache-Control: no-store\r
+Connection: close\r
+\r
+The script behind this link has ended.
+
+If its question is still open, run the script again, and open the link that it prints.
+"""
+
+
+# In a script
+
+
+def kept_ports() -> list[int]:
+    """The ports of this user's keepers. The oldest comes first, so that scripts usually get the same port."""
+    try:
+        with _private_folder(create=False) as folder:
+            files = sorted(folder.glob(f"{_machine()}-*"), key=lambda each: each.stat().st_mtime_ns)
+            return [int(each.name.rpartition("-")[2]) for each in files]
+    except (OSError, ValueError):
+        return []
+
+
+def borrow(port: int) -> list[socket.socket]:
+    """Returns a port's listener, its other sockets and the lease. Returns none if it's in use or has no keeper."""
+    with suppress(OSError), _private_folder(create=False) as folder, socket.socket(socket.AF_UNIX) as lease:
+        path = folder / f"{_machine()}-{port}"
+        lease.settimeout(_REPLY_SECONDS)
+        try:
+            lease.connect(str(path))
+        except ConnectionRefusedError:  # The keeper was killed, or the machine has restarted.
+            path.unlink()
+            return []
+        _, descriptors, _, _ = socket.recv_fds(lease, 1, _MAX_SOCKETS)
+        sockets = [socket.socket(fileno=each) for each in descriptors]
+        for each in sockets:
+            each.set_inheritable(False)
+        return [*sockets, lease.dup()] if sockets else []
+    return []
+
+
+def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.socket | None:
+    """Starts a keeper for a listener and the other sockets on its port. Returns the lease, or `None` if that fails."""
+    try:
+        name = f"{_machine()}-{listener.getsockname()[1]}"
+        lease, keepers_end = socket.socketpair()
+        with lease, keepers_end, _private_folder(create=True) as folder, socket.socket(socket.AF_UNIX) as control:
+            (folder / name).unlink(missing_ok=True)
+            control.bind(str(folder / name))
+            control.listen()
+            descriptors = [each.fileno() for each in (control, keepers_end, listener, *others)]
+            subprocess.run(  # noqa: S603
+                [sys.executable, "-I", "-S", __file__, str(folder.resolve() / name), *map(str, descriptors)],
+                pass_fds=descriptors,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+                cwd="/",
+                # The environment may have secrets. Some builds of Python need this variable to start.
+                env={key: value for key, value in os.environ.items() if key == "LD_LIBRARY_PATH"},
+                start_new_session=True,
+                check=True,
+            )
+            return lease.dup()
+    except (OSError, subprocess.CalledProcessError) as error:
+        logger.info("Once this process has ended, another user can take its port: %s", error)
+        return None
+
+
+def is_supported() -> bool:
+    # In a frozen program, `sys.executable` would run the program again.
+    return sys.platform == "linux" and bool(sys.executable) and not getattr(sys, "frozen", False)
+
+
+@contextmanager
+def _private_folder(*, create: bool) -> Iterator[Path]:
+    """Opens the keepers' folder. Nobody can redirect the path that this yields, and it's short enough for a socket."""
+    path = Path(os.path.expanduser("~"), ".flyte", "hitl-ports")  # `Path.home` can raise.
+    if create:
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        status = os.fstat(descriptor)
+        if status.st_uid != os.geteuid() or status.st_mode & 0o077:
+            raise PermissionError(f"other users can open {path}")
+        yield Path("/proc/self/fd", str(descriptor))
+    finally:
+        os.close(descriptor)
+
+
+def _machine() -> str:
+    """Machines and containers may share a home folder, but not their ports."""
+    network = Path("/proc/self/ns/net").stat().st_ino
+    return hashlib.sha256(f"{platform.node()} {network}".encode()).hexdigest()[:16]
+
+
+# In the keeper
+
+
+def _run(path: Path, control: socket.socket, lease: socket.socket, *sockets: socket.socket) -> None:
+    sockets[0].setblocking(False)
+    while True:
+        with lease:
+            while lease not in _readable([lease, control], None):
+                control.accept()[0].close()  # The port is in use.
+        if not _serve_until_needed(path, control, sockets[0]):
+            return
+        lease = control.accept()[0]
+        with suppress(OSError):  # The script may have ended already.
+            socket.send_fds(lease, [b"\0"], [each.fileno() for each in sockets])
+
+
+def _serve_until_needed(path: Path, control: socket.socket, listener: socket.socket) -> bool:
+    """Replies to browsers until a script wants the port. Returns `False` if it's time to exit instead."""
+    clients: list[socket.socket] = []
+    end = time.monotonic() + _IDLE_SECONDS
+    try:
+        while control not in (ready := _readable([control, listener, *clients], _CHECK_SECONDS)):
+            if time.monotonic() > end or (not ready and _is_deleted(path)):
+                return False
+            # Browsers connect in advance. An early reply would stay in that connection, and hide a later script's page.
+            for client in ready.intersection(clients):
+                clients.remove(client)
+                with client, suppress(OSError):
+                    client.recv(65536)
+                    client.send(_ENDED)
+            if listener in ready:
+                with suppress(OSError):
+                    clients.append(listener.accept()[0])
+                    clients[-1].setblocking(False)
+                if len(clients) > _MAX_CLIENTS:
+                    clients.pop(0).close()
+        return True
+    finally:
+        for client in clients:
+            client.close()
+
+
+def _readable(sockets: Iterable[socket.socket], seconds: float | None) -> set[socket.socket]:
+    with selectors.PollSelector() as selector:
+        for each in sockets:
+            selector.register(each, selectors.EVENT_READ, each)
+        return {key.data for key, _ in selector.select(seconds)}
+
+
+def _is_deleted(path: Path) -> bool:
+    try:
+        path.stat()
+    except OSError as error:  # A home folder on the network may be unavailable for a while.
+        return isinstance(error, FileNotFoundError)
+    return False
+
+
+if __name__ == "__main__" and os.fork() == 0:  # The script only waits for the parent.
+    _run(Path(sys.argv[1]), *(socket.socket(fileno=int(each)) for each in sys.argv[2:]))

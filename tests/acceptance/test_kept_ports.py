@@ -1,0 +1,149 @@
+"""Once a browser may have a script's address, no other user can take its port, even after the script has ended."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import socket
+import sys
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import httpx
+import pytest
+from playwright.sync_api import Browser, expect
+
+from tests.support.browser import accepted, send
+from tests.support.pages import answer_form
+from tests.support.processes import LOOPBACK, accepts_connections, kill_port_keepers, port_keepers
+from tests.support.scripts import SCRIPTS, Link, RunningScript, running_script
+from tests.support.terminal import terminal_script
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has keepers.")]
+
+KEYED = SCRIPTS / "keyed.py"
+ENDED = "The script behind this link has ended."
+
+
+def visit(link: Link) -> httpx.Response:
+    return httpx.get(link.url, headers={"Sec-Fetch-Dest": "document"}, timeout=60)
+
+
+def visited(script: RunningScript, home: Path, keepers: int = 1) -> Link:
+    """Opens a script's link, and waits until its port is kept."""
+    visit(link := script.link()).raise_for_status()
+    script.wait_for(lambda: len(port_keepers(home)) == keepers, "a keeper")
+    return link
+
+
+def kept_link(home: Path) -> Link:
+    """Returns the link of a script that was killed after a visit."""
+    with running_script(KEYED, home=home) as script:
+        return visited(script, home)
+
+
+def can_take(port: int) -> bool:
+    """Whether another user can bind a port on any address that a browser may reach."""
+    for family, host in [(socket.AF_INET, LOOPBACK), (socket.AF_INET, "127.255.255.255"), (socket.AF_INET6, "::1")]:
+        with suppress(OSError), socket.socket(family) as stranger:
+            stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if os.getuid() == 0:
+                os.fchown(stranger.fileno(), 65534, -1)
+                stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+            stranger.bind((host, port))
+            return True
+    return False
+
+
+def test_an_open_tab_outlives_its_script_and_answers_the_next_one(tmp_path: Path, browser: Browser) -> None:
+    with browser.new_context() as context:
+        page, reloaded = context.new_page(), context.new_page()
+        with running_script(KEYED, home=tmp_path) as script:
+            page.goto((link := script.link()).url)
+            page.locator("#value").fill("7")
+            script.wait_for(lambda: port_keepers(tmp_path), "a keeper")
+
+        assert not can_take(link.port)
+        reloaded.goto(link.url)
+        expect(reloaded.get_by_text(ENDED)).to_be_visible()
+        send(page)
+        expect(page.get_by_role("status")).to_contain_text("wasn’t sent")
+
+        with running_script(KEYED, home=tmp_path) as script:
+            assert script.link() == link
+            page.get_by_role("button", name="Send again").click()
+            expect(accepted(page)).to_be_visible()
+            script.wait_for_success()
+
+    assert script.lines[-1] == "answer 7"
+    assert not can_take(link.port)
+
+
+def test_scripts_share_keepers_but_never_use_a_port_together(tmp_path: Path) -> None:
+    ports = []
+    for attempt in range(2):
+        with ExitStack() as running:
+            for number in (1, 2):
+                store = {"FLYTE_HITL_STORE": str(tmp_path / f"store-{attempt}-{number}")}
+                script = running.enter_context(running_script(KEYED, home=tmp_path, environment=store))
+                ports.append(visited(script, tmp_path, 2 if attempt else number).port)
+
+    assert ports[0] != ports[1]
+    assert ports[:2] == ports[2:]
+
+
+def test_silent_connections_neither_block_a_keeper_nor_get_an_early_reply(tmp_path: Path) -> None:
+    link = kept_link(tmp_path)
+    with ExitStack() as connections:
+        silent = [connections.enter_context(socket.create_connection((LOOPBACK, link.port), 60)) for _ in range(200)]
+        assert ENDED in visit(link).text
+        with running_script(KEYED, home=tmp_path) as script:
+            assert script.link() == link
+            assert {each.recv(1) for each in silent} == {b""}
+
+
+def test_a_script_replaces_a_keeper_that_was_killed(tmp_path: Path) -> None:
+    kept_link(tmp_path)
+    kill_port_keepers(tmp_path)
+
+    assert ENDED in visit(kept_link(tmp_path)).text
+
+
+def test_a_keeper_has_no_secrets_and_exits_when_its_folder_is_deleted(tmp_path: Path) -> None:
+    with running_script(KEYED, home=tmp_path, environment={"API_KEY": "hunter2"}) as script:
+        link = visited(script, tmp_path)
+        assert b"hunter2" not in Path("/proc", str(port_keepers(tmp_path)[0]), "environ").read_bytes()
+
+    shutil.rmtree(tmp_path / ".flyte")
+    script.wait_for(lambda: not port_keepers(tmp_path), "the keeper's end", even_ended=True)
+    assert not accepts_connections(link.port)
+
+
+def test_a_terminal_keeps_the_ports_of_its_link_and_of_the_address_that_opens_the_browser(tmp_path: Path) -> None:
+    """Another user can keep the browser's first request from arriving, for example with a flood."""
+    opened = tmp_path / "opened"
+    desktop = {"CI": "", "SSH_CONNECTION": "", "SSH_TTY": "", "DISPLAY": ":0"}
+    desktop["BROWSER"] = f"sh -c 'echo $0 > {opened}' %s"
+    with terminal_script(KEYED, home=tmp_path, environment=desktop) as script:
+        address = script.wait_for(lambda: opened.exists() and opened.read_text(), "the browser")
+        script.wait_for(lambda: len(port_keepers(tmp_path)) == 2, "two keepers")
+        link = script.link()
+
+    assert not can_take(link.port)
+    assert not can_take(urlsplit(str(address)).port or 0)
+
+
+@pytest.mark.parametrize("reason", ["no browser", "turned off", "open folder"])
+def test_a_script_that_starts_no_keeper_still_works(tmp_path: Path, reason: str) -> None:
+    if reason == "open folder":
+        (folder := tmp_path / ".flyte" / "hitl-ports").mkdir(parents=True)
+        folder.chmod(0o777)
+    setting = {"FLYTE_HITL_KEEP_PORT": str(reason != "turned off")}
+    with running_script(KEYED, home=tmp_path, environment=setting) as script:
+        if reason != "no browser":
+            visit(script.link())
+        answer_form(script.link(), "7")
+        script.wait_for_success()
+
+    assert not port_keepers(tmp_path)
