@@ -103,6 +103,7 @@ class TestImage:
             lambda wheel: os.chown(wheel, 65534, -1),
             lambda wheel: os.chown(wheel.parent, 65534, -1),
             lambda wheel: wheel.chmod(0o666),
+            lambda wheel: wheel.parent.chmod(0o777),
             let_a_stranger_write,
             share_with_another_group,
         ],

@@ -106,7 +106,8 @@ def _is_own_wheel(file: Path) -> bool:
     paths = (file, *file.parents)
     # Outside of folders like /tmp, the owner chose to share the file, such as with a team.
     is_public = any(each.stat().st_mode & stat.S_IWOTH for each in paths)
-    return all(each.lstat().st_uid in owners for each in paths) and not (is_public and is_writable_by_others(file))
+    is_replaceable = is_public and any(map(is_writable_by_others, paths))
+    return all(each.lstat().st_uid in owners for each in paths) and not is_replaceable
 
 
 def is_writable_by_others(path: Path) -> bool:
