@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import socket
 import sys
 from contextlib import ExitStack, suppress
@@ -132,6 +133,14 @@ def test_a_terminal_keeps_the_ports_of_its_link_and_of_the_address_that_opens_th
 
     assert not can_take(link.port)
     assert not can_take(urlsplit(str(address)).port or 0)
+
+
+def test_a_worker_that_is_forked_while_a_keeper_starts_blocks_neither_the_app_nor_its_port(tmp_path: Path) -> None:
+    with terminal_script(SCRIPTS / "forks_early.py", home=tmp_path, environment={"CI": ""}) as script:
+        visit(link := script.link()).raise_for_status()
+        script.stop(signal.SIGKILL)
+
+        assert ENDED in visit(link).text
 
 
 @pytest.mark.parametrize("reason", ["no browser", "turned off", "open folder"])

@@ -21,13 +21,12 @@ from tests.support.terminal import TerminalScript, terminal_script
 
 MODULE = "flyteplugins.hitl.cli"
 COMMAND = (sys.executable, "-m", MODULE)
-NO_KEEPERS = {"FLYTE_HITL_KEEP_PORT": "false"}  # These commands use the real home folder.
 
 
 def cli_environment(**more: str) -> dict[str, str]:
     """Returns the environment variables, without those that configure Flyte or turn off buffering."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("FLYTE", "PYTHONUNBUFFERED"))}
-    return {**kept, "NO_PROXY": "127.0.0.1", **NO_KEEPERS, **more}
+    return {**kept, "NO_PROXY": "127.0.0.1", **more}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,7 +60,7 @@ class CommandResult:
 def hitl(*arguments: str, store: str | None = None, stdin: str = "", **variables: str) -> CommandResult:
     """Runs a command in this process."""
     store_option = [] if store is None else ["--store", store]
-    unset = {name: None for name in os.environ if name.startswith("FLYTE")} | NO_KEEPERS
+    unset = {name: None for name in os.environ if name.startswith("FLYTE")}
     # Playwright runs an event loop in the thread of the test.
     with ThreadPoolExecutor(1) as thread:
         done = thread.submit(

@@ -253,7 +253,7 @@ def local_app(store: str, **settings: Any) -> Iterator[LocalApp]:
         yield app
     finally:
         with pytest.MonkeyPatch.context() as monkeypatch:  # Saves a second in each browser test.
-            monkeypatch.setattr("flyteplugins.hitl.app.state._KEEP_PORT_SECONDS", 0)
+            monkeypatch.setattr("flyteplugins.hitl.app.state._LINGER_SECONDS", 0)
             app.stop()
 
 

@@ -291,7 +291,7 @@ def test_a_script_gets_its_port_again_while_its_old_connections_are_closing(tmp_
 def test_a_script_keeps_its_port_while_a_page_loads_its_scripts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("flyteplugins.hitl.app.state._KEEP_PORT_SECONDS", 600)
+    monkeypatch.setattr("flyteplugins.hitl.app.state._LINGER_SECONDS", 600)
     with local_app(str(tmp_path)) as app, ThreadPoolExecutor(1) as thread:
         httpx.get(app.link(app.ask()).url, headers={"Sec-Fetch-Dest": "document"})
         with pytest.raises(futures.TimeoutError):
@@ -300,7 +300,7 @@ def test_a_script_keeps_its_port_while_a_page_loads_its_scripts(
 
 
 def test_a_script_keeps_its_port_after_its_last_proof(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("flyteplugins.hitl.app.state._KEEP_PORT_SECONDS", 600)
+    monkeypatch.setattr("flyteplugins.hitl.app.state._LINGER_SECONDS", 600)
     with local_app(str(tmp_path)) as app, ThreadPoolExecutor(1) as thread:
         link = app.link(app.ask()).url
         state = urljoin(link, re.findall(r'data-state="(.*?)"', httpx.get(link).text)[0])

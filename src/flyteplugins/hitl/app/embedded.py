@@ -51,8 +51,8 @@ class EmbeddedApp:
         self._connections: set[Any] = set()
         self._redirects: list[Future[bool]] = []
         if hasattr(os, "register_at_fork"):
-            # Otherwise, a worker that outlives this process would keep the port, and the next run couldn't use it.
-            os.register_at_fork(after_in_child=self._close_sockets)
+            # Otherwise, a worker that outlives this process would keep them open, and so block the port.
+            os.register_at_fork(after_in_child=self._close_connections)
         self._is_stopped = threading.Event()
         self._thread = threading.Thread(target=self._run, name="flyteplugins-hitl-app", daemon=True)
 
@@ -87,8 +87,7 @@ class EmbeddedApp:
         for each in self._redirects:
             each.cancel()
 
-    def _close_sockets(self) -> None:
-        self._port.close()
+    def _close_connections(self) -> None:
         connections, self._connections = self._connections, set()  # A later fork must skip reused descriptors.
         for connection in tuple(connections):
             # Replace it instead of closing it, because its socket object would close the descriptor again.
@@ -96,7 +95,7 @@ class EmbeddedApp:
                 os.dup2(nothing.fileno(), connection.transport.get_extra_info("socket").fileno(), inheritable=False)
 
     def _run(self) -> None:
-        if _has_terminal():  # Otherwise, the server does this at the first visit. Most such scripts never get one.
+        if _has_terminal():  # Otherwise, wait for the first visit, so that tests and batch jobs start no keeper.
             self._port.keep()
 
         from .server import EmbeddedServer
@@ -115,7 +114,8 @@ async def open_link(url: str, *, keep_port: bool) -> bool:
     Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
 
     Args:
-        keep_port: Whether a keeper gets that address's port. Other users can delay the browser until this has returned.
+        keep_port: Whether that address gets a keeper. Without one, another user could delay the browser, and then
+            take the port.
     """
     path, is_open, loop = f"/{secrets.token_urlsafe(16)}", asyncio.Event(), asyncio.get_running_loop()
 

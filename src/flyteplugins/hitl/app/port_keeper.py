@@ -3,10 +3,10 @@
 A browser tab outlives its script, and contacts the port again when someone reloads it or returns to it. Another user's
 program could then get the link, or attack the browser. So the script hands its sockets to a *keeper*: a small process
 that runs this file. The keeper tells browsers that the script has ended, and lends the sockets to later scripts, one at
-a time. So a user only has as many keepers as they have needed ports at once.
+a time. A script only starts another keeper if all are busy, or if it needs its old port and that has none.
 
-A keeper listens on a Unix socket in `~/.flyte/hitl-ports`, and sends its sockets to whoever connects. That connection
-is the *lease*. It closes however the script ends, and the keeper then takes over again.
+A keeper listens on a Unix socket in `~/.flyte/hitl-ports`, and sends its sockets to the script that connects. That
+connection is the *lease*. It closes however the script ends, and the keeper then takes over again.
 
 A keeper runs for weeks, so this module only imports the standard library.
 """
@@ -30,9 +30,9 @@ logger = logging.getLogger("flyteplugins.hitl")
 
 _IDLE_SECONDS = 30 * 24 * 3600.0
 _CHECK_SECONDS = 10.0  # How soon a keeper notices that its file was deleted.
-_REPLY_SECONDS = 5.0  # How long a script waits for a keeper.
+_REPLY_SECONDS = 2.0  # How long a script waits for a keeper.
 _MAX_SOCKETS = 16
-_MAX_CLIENTS = 64
+_MAX_CLIENTS = 32  # Well below any limit of open files.
 
 _ENDED = b"""\
 HTTP/1.1 503 Service Unavailable\r
@@ -51,16 +51,16 @@ If its question is still open, run the script again, and open the link that it p
 
 def kept_ports() -> list[int]:
     """The ports of this user's keepers. The oldest comes first, so that scripts usually get the same port."""
-    try:
-        with _private_folder(create=False) as folder:
-            files = sorted(folder.glob(f"{_machine()}-*"), key=lambda each: each.stat().st_mtime_ns)
-            return [int(each.name.rpartition("-")[2]) for each in files]
-    except (OSError, ValueError):
-        return []
+    started: dict[int, int] = {}
+    with suppress(OSError), _private_folder(create=False) as folder:
+        for file in folder.glob(f"{_machine()}-*"):
+            with suppress(OSError, ValueError):
+                started[int(file.name.rpartition("-")[2])] = file.stat().st_mtime_ns
+    return sorted(started, key=started.__getitem__)
 
 
 def borrow(port: int) -> list[socket.socket]:
-    """Returns a port's listener, its other sockets and the lease. Returns none if it's in use or has no keeper."""
+    """Returns a port's listener, its other sockets and the lease. The list is empty if no keeper can lend it."""
     with suppress(OSError), _private_folder(create=False) as folder, socket.socket(socket.AF_UNIX) as lease:
         path = folder / f"{_machine()}-{port}"
         lease.settimeout(_REPLY_SECONDS)
@@ -114,6 +114,8 @@ def is_supported() -> bool:
 def _private_folder(*, create: bool) -> Iterator[Path]:
     """Opens the keepers' folder. Nobody can redirect the path that this yields, and it's short enough for a socket."""
     path = Path(os.path.expanduser("~"), ".flyte", "hitl-ports")  # `Path.home` can raise.
+    if not path.is_absolute():
+        raise FileNotFoundError("there is no home folder")
     if create:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
@@ -154,7 +156,7 @@ def _serve_until_needed(path: Path, control: socket.socket, listener: socket.soc
     end = time.monotonic() + _IDLE_SECONDS
     try:
         while control not in (ready := _readable([control, listener, *clients], _CHECK_SECONDS)):
-            if time.monotonic() > end or (not ready and _is_deleted(path)):
+            if time.monotonic() > end or _is_deleted(path):
                 return False
             # Browsers connect in advance. An early reply would stay in that connection, and hide a later script's page.
             for client in ready.intersection(clients):
@@ -163,11 +165,11 @@ def _serve_until_needed(path: Path, control: socket.socket, listener: socket.soc
                     client.recv(65536)
                     client.send(_ENDED)
             if listener in ready:
+                if len(clients) == _MAX_CLIENTS:
+                    clients.pop(0).close()
                 with suppress(OSError):
                     clients.append(listener.accept()[0])
                     clients[-1].setblocking(False)
-                if len(clients) > _MAX_CLIENTS:
-                    clients.pop(0).close()
         return True
     finally:
         for client in clients:

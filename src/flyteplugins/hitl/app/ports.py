@@ -9,6 +9,7 @@ import socket
 import struct
 import sys
 import threading
+import weakref
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
@@ -48,7 +49,7 @@ class Port:
         self.number: int = listener.getsockname()[1]
         self._reservations = list(reservations)
         self._needs_keeper = needs_keeper
-        self._lock = threading.Lock()
+        _ports.add(self)
 
     def new_socket(self, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:
         """Returns a socket that closes with this port."""
@@ -57,7 +58,7 @@ class Port:
 
     def keep(self) -> None:
         """Keeps the port after this process has ended. Call it before a browser gets the address."""
-        with self._lock:
+        with _starting_keeper:
             needs_keeper, self._needs_keeper = self._needs_keeper, False
             if needs_keeper and (lease := port_keeper.keep(self.listener, self._reservations)):
                 self._reservations.append(lease)
@@ -65,6 +66,25 @@ class Port:
     def close(self) -> None:
         for each in (self.listener, *self._reservations):
             each.close()
+
+
+_ports: weakref.WeakSet[Port] = weakref.WeakSet()
+
+_starting_keeper = threading.Lock()
+"""Forks wait for this. Otherwise, they would inherit a pipe of `subprocess`, and block it until they exit."""
+
+
+def _close_ports_in_fork() -> None:
+    """Otherwise, a worker that outlives this process would hold its ports, and the next run couldn't use them."""
+    _starting_keeper.release()
+    for port in _ports:
+        port.close()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(
+        before=_starting_keeper.acquire, after_in_parent=_starting_keeper.release, after_in_child=_close_ports_in_fork
+    )
 
 
 def take_port(preferred: int | None, *, use_keepers: bool = False) -> Port:

@@ -296,7 +296,7 @@ class _StandaloneServer(_Server):
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         if self._proofs is not None:
             self._proofs.have_ended = True
-            await asyncio.sleep(self._proofs.seconds_to_keep_port())
+            await asyncio.sleep(self._proofs.seconds_to_linger())
         await super().shutdown(sockets)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
@@ -369,7 +369,7 @@ class EmbeddedServer(_Server):
             else:
                 self._stop_at = min(self._stop_at, time.monotonic() + _CONFIRMATION_SECONDS)
                 self._proofs.have_ended |= not self._unconfirmed or time.monotonic() >= self._stop_at
-                self.should_exit = self._proofs.have_ended and not self._proofs.seconds_to_keep_port()
+                self.should_exit = self._proofs.have_ended and not self._proofs.seconds_to_linger()
         return await super().on_tick(counter)
 
     def _abort(self) -> None:

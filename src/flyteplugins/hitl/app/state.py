@@ -149,7 +149,7 @@ class Limits:
         return owner in busy and not busy.issuperset(self.requests)
 
 
-_KEEP_PORT_SECONDS = 1.0
+_LINGER_SECONDS = 1.0
 
 
 @dataclass
@@ -164,8 +164,8 @@ class Proofs:
     last_at: float = float("-inf")
     have_ended: bool = False
 
-    def seconds_to_keep_port(self) -> float:
-        return max(0.0, self.last_at + _KEEP_PORT_SECONDS - time.monotonic())
+    def seconds_to_linger(self) -> float:
+        return max(0.0, self.last_at + _LINGER_SECONDS - time.monotonic())
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -8,7 +8,7 @@ const LOADING_TAKES_AT_MOST_MS = 30000;
 const DOUBLE_CLICK_MS = 300;
 const SLOW_DOUBLE_CLICK_MS = 500; // The default limit on Windows and macOS.
 const REPEAT_MS = 1300; // Impatient people click about once a second.
-const PORT_IS_KEPT_MS = 800; // A script keeps its port for a second after its last proof.
+const LINGER_MS = 800; // A script keeps its port for a second after its last proof.
 const SOON_MS = 5 * 60 * 1000;
 const IS_LOCAL = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
 const IS_REVISIT = ["reload", "back_forward"].includes(performance.getEntriesByType("navigation")[0]?.type);
@@ -234,7 +234,7 @@ class Connection extends EventTarget {
 
   // Whether the app proved itself recently. For requests that can't wait for a check.
   get isFresh() {
-    return !this.isLost && Date.now() - this.provedAt < (this.isDirect ? PORT_IS_KEPT_MS : 2 * CHECK_EVERY_MS);
+    return !this.isLost && Date.now() - this.provedAt < (this.isDirect ? LINGER_MS : 2 * CHECK_EVERY_MS);
   }
 
   // On this machine, it removes the token from the address, so that a reload doesn't send it either.
