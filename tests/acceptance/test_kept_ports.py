@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import resource
 import shutil
 import signal
 import socket
 import sys
+import uuid
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -24,6 +26,7 @@ from tests.support.terminal import terminal_script
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="Only Linux has keepers.")]
 
 KEYED = SCRIPTS / "keyed.py"
+PLAIN = SCRIPTS / "ten_questions.py"
 ENDED = "The script behind this link has ended."
 
 
@@ -86,12 +89,11 @@ def test_scripts_share_keepers_but_never_use_a_port_together(tmp_path: Path) -> 
     for attempt in range(2):
         with ExitStack() as running:
             for number in (1, 2):
-                store = {"FLYTE_HITL_STORE": str(tmp_path / f"store-{attempt}-{number}")}
-                script = running.enter_context(running_script(KEYED, home=tmp_path, environment=store))
+                script = running.enter_context(running_script(PLAIN, home=tmp_path))
                 ports.append(visited(script, tmp_path, 2 if attempt else number).port)
 
     assert ports[0] != ports[1]
-    assert ports[:2] == ports[2:]
+    assert set(ports[:2]) == set(ports[2:])
 
 
 def test_silent_connections_neither_block_a_keeper_nor_get_an_early_reply(tmp_path: Path) -> None:
@@ -104,11 +106,53 @@ def test_silent_connections_neither_block_a_keeper_nor_get_an_early_reply(tmp_pa
             assert {each.recv(1) for each in silent} == {b""}
 
 
-def test_a_script_replaces_a_keeper_that_was_killed(tmp_path: Path) -> None:
-    kept_link(tmp_path)
+def port_of_another_script(home: Path) -> int:
+    with running_script(PLAIN, home=home) as script:
+        return script.link().port
+
+
+def test_a_port_is_reserved_for_a_restart_until_its_question_is_closed(tmp_path: Path) -> None:
+    """The browser stores a review's waiting decisions by address."""
+    run = (SCRIPTS / "restartable.py", f"hitl-test-{uuid.uuid4().hex[:12]}")
+    with running_script(*run, home=tmp_path) as script:
+        link = visited(script, tmp_path)
+    assert port_of_another_script(tmp_path) != link.port
+
+    with running_script(*run, home=tmp_path) as script:
+        assert script.link() == link
+        answer_form(link, "7")
+        script.wait_for_success()
+    assert port_of_another_script(tmp_path) == link.port
+
+
+def test_a_port_that_has_lost_its_keeper_is_only_used_for_its_open_questions(tmp_path: Path) -> None:
+    """After a reboot, another user can leave a service worker in a restored tab. It would see all later links."""
+    link = kept_link(tmp_path)
+    with running_script(PLAIN, home=tmp_path, environment={"FLYTE_HITL_STORE": str(tmp_path / "other")}) as script:
+        spare = visited(script, tmp_path, 2).port
     kill_port_keepers(tmp_path)
 
-    assert ENDED in visit(kept_link(tmp_path)).text
+    with running_script(KEYED, home=tmp_path) as script:
+        assert visited(script, tmp_path) == link
+        answer_form(link, "7")
+        script.wait_for_success()
+
+    assert not can_take(link.port)
+    assert port_of_another_script(tmp_path) not in (link.port, spare)
+
+
+def test_a_flood_cannot_use_up_the_cpu_time_of_a_keeper(tmp_path: Path) -> None:
+    link = kept_link(tmp_path)
+    [first] = port_keepers(tmp_path)
+    resource.prlimit(first, resource.RLIMIT_CPU, (2, 2))
+
+    while first in port_keepers(tmp_path):
+        for _ in range(200):
+            with socket.create_connection((LOOPBACK, link.port)) as client:
+                client.send(b"GET")
+                client.recv(1000)
+
+    assert not can_take(link.port)
 
 
 def test_a_keeper_has_no_secrets_and_exits_when_its_folder_is_deleted(tmp_path: Path) -> None:

@@ -267,14 +267,14 @@ def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypa
 
 
 def test_a_client_that_connects_to_the_new_app_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
-    port, reserve = free_port(), ports._reserve_ipv6
+    port, reserve = free_port(), ports._protect_ipv6
     with ExitStack() as clients:
 
         def connect_and_reserve(taken: ports.Port) -> bool:
             clients.enter_context(socket.create_connection((ports.LOOPBACK, taken.number)))
             return reserve(taken)
 
-        monkeypatch.setattr(ports, "_reserve_ipv6", connect_and_reserve)
+        monkeypatch.setattr(ports, "_protect_ipv6", connect_and_reserve)
         with closing(ports.take_port(port)) as taken:
             assert taken.number == port
 

@@ -30,6 +30,7 @@ from .._core.concurrency import (
     run_sync,
 )
 from .._core.settings import Settings, check_names, default_local_store
+from .._events.inbox import InboxFilter, open_ids
 from .._events.links import FormLink
 from .._events.process_lock import delete_process_lock, join_request, leave_request
 from .._events.service import Service
@@ -329,6 +330,8 @@ class ProcessRuntime(Runtime):
                 await self.service.markers.add_keyed(context.inbox_of(request), request)
             else:
                 self._open_requests.hold(holder, request)
+            if self._app is not None and request.process is None:  # A later run can continue it.
+                await in_thread(self._app.reserve_port_for, request)
             await terminal.ask(self.service, link)
             await self._announce_inbox(link)
         if self._app is not None:
@@ -462,11 +465,20 @@ class ProcessRuntime(Runtime):
         path = endpoint_path(run)
         recorded = await self.service.store.read(path, Endpoint)
         # The first question picks the port. The next one may have a key, and a link from an earlier process.
-        earlier = recorded or await self.service.store.read(endpoint_path(context.SCRIPT), Endpoint)
+        earlier = recorded if recorded and run != context.SCRIPT else await self._endpoint_of_keyed_questions()
         app = await in_thread(self._embedded_app, earlier.port if earlier else None)
         if recorded is None or recorded.port != app.port:
             await self.service.store.overwrite(path, Endpoint(nonce=new_nonce(), port=app.port))
         return app.endpoint
+
+    async def _endpoint_of_keyed_questions(self) -> Endpoint | None:
+        """Only while one of them is open. Otherwise, all scripts would use a port that another user may have had."""
+        if recorded := await self.service.store.read(endpoint_path(context.SCRIPT), Endpoint):
+            keyed = InboxFilter(scope=Origin(run=context.SCRIPT, action=context.SCRIPT).run_id())
+            async with contextlib.aclosing(open_ids(self.service, keyed)) as request_ids:
+                if await anext(request_ids, None):
+                    return recorded
+        return None
 
     def _embedded_app(self, preferred_port: int | None) -> EmbeddedApp:
         # Imported here because pods and the test kit need no app.

@@ -14,6 +14,7 @@ import signal
 import socket
 import sys
 import threading
+import time
 import webbrowser
 from concurrent.futures import Future
 from contextlib import closing, suppress
@@ -28,12 +29,14 @@ import starlette.requests  # noqa: F401
 from .._core.concurrency import background, in_daemon_thread, in_thread, wait_for_event
 from .._core.settings import Settings
 from .._events.service import Service
+from .._storage.records import Request
 from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of, take_port
 
 logger = logging.getLogger("flyteplugins.hitl")
 
 _START_SECONDS = 60.0  # How long a browser has to start.
 _MAX_REDIRECTS = 4  # Each run opens a tab, which needs a port until the browser has started.
+_MAX_RESERVED_SECONDS = 30 * 24 * 3600.0
 _JOIN_SECONDS = 20.0  # Longer than the server's own limit, in case the disk hangs.
 
 
@@ -49,6 +52,8 @@ class EmbeddedApp:
         self._port = take_port(preferred_port, use_keepers=settings.keep_port)
         self.port = self._port.number
         self._connections: set[Any] = set()
+        self._restartable: set[str] = set()
+        service.outcome_listeners.append(lambda response: self._restartable.discard(response.request_id))
         self._redirects: list[Future[bool]] = []
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep them open, and so block the port.
@@ -70,6 +75,12 @@ class EmbeddedApp:
                     'Call `matplotlib.use("Agg")` before you plot.'
                 )
 
+    def reserve_port_for(self, request: Request) -> None:
+        """Keeps the port for a restart of this run, for as long as a question is open."""
+        self._restartable.add(request.request_id)
+        latest = time.time() + _MAX_RESERVED_SECONDS
+        self._port.reserve(min(request.deadline.timestamp(), latest) if request.deadline else latest)
+
     def open_browser(self, inbox_key: str) -> None:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
         if _has_screen():
@@ -83,6 +94,8 @@ class EmbeddedApp:
         self._is_stopped.set()
         if self._thread.ident is not None:
             self._thread.join(_JOIN_SECONDS)
+        if not self._restartable:
+            self._port.release()
         self._port.close()
         for each in self._redirects:
             each.cancel()

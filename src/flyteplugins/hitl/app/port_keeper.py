@@ -3,10 +3,13 @@
 A browser tab outlives its script, and contacts the port again when someone reloads it or returns to it. Another user's
 program could then get the link, or attack the browser. So the script hands its sockets to a *keeper*: a small process
 that runs this file. The keeper tells browsers that the script has ended, and lends the sockets to later scripts, one at
-a time. A script only starts another keeper if all are busy, or if it needs its old port and that has none.
+a time. A script only starts another keeper if none is spare, or if it needs its old port and that has none.
 
 A keeper listens on a Unix socket in `~/.flyte/hitl-ports`, and sends its sockets to the script that connects. That
 connection is the *lease*. It closes however the script ends, and the keeper then takes over again.
+
+A restarted run needs its old port, because browsers store a review's waiting decisions by address. So the socket file's
+modification time says until when the port is *reserved*. Until then, only scripts that ask for it by number get it.
 
 A keeper runs for weeks, so this module only imports the standard library.
 """
@@ -27,6 +30,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 logger = logging.getLogger("flyteplugins.hitl")
+
+FOREVER = 2**31 - 1
+"""The end of a reservation that can't be changed. All file systems can store this time."""
 
 _IDLE_SECONDS = 30 * 24 * 3600.0
 _CHECK_SECONDS = 10.0  # How soon a keeper notices that its file was deleted.
@@ -49,14 +55,22 @@ If its question is still open, run the script again, and open the link that it p
 # In a script
 
 
-def kept_ports() -> list[int]:
-    """The ports of this user's keepers. The oldest comes first, so that scripts usually get the same port."""
-    started: dict[int, int] = {}
+def spare_ports() -> list[int]:
+    """The ports of keepers that aren't reserved. The oldest comes first, so that scripts usually get the same port."""
+    reserved_until: dict[int, float] = {}
     with suppress(OSError), _private_folder(create=False) as folder:
         for file in folder.glob(f"{_machine()}-*"):
             with suppress(OSError, ValueError):
-                started[int(file.name.rpartition("-")[2])] = file.stat().st_mtime_ns
-    return sorted(started, key=started.__getitem__)
+                reserved_until[int(file.name.rpartition("-")[2])] = file.stat().st_mtime
+    return sorted((port for port, end in reserved_until.items() if end <= time.time()), key=reserved_until.__getitem__)
+
+
+def reserve(port: int, until: float) -> None:
+    """Reserves a port until a Unix time, if it has a keeper."""
+    with suppress(OSError), _private_folder(create=False) as folder:
+        file = folder / f"{_machine()}-{port}"
+        if file.stat().st_mtime < FOREVER:
+            os.utime(file, (until, until))
 
 
 def borrow(port: int) -> list[socket.socket]:
@@ -77,14 +91,15 @@ def borrow(port: int) -> list[socket.socket]:
     return []
 
 
-def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.socket | None:
+def keep(listener: socket.socket, others: Iterable[socket.socket], reserved_until: float) -> socket.socket | None:
     """Starts a keeper for a listener and the other sockets on its port. Returns the lease, or `None` if that fails."""
     try:
-        name = f"{_machine()}-{listener.getsockname()[1]}"
         lease, keepers_end = socket.socketpair()
         with lease, keepers_end, _private_folder(create=True) as folder, socket.socket(socket.AF_UNIX) as control:
+            name = f"{_machine()}-{listener.getsockname()[1]}"
             (folder / name).unlink(missing_ok=True)
             control.bind(str(folder / name))
+            os.utime(folder / name, (reserved_until, reserved_until))
             control.listen()
             descriptors = [each.fileno() for each in (control, keepers_end, listener, *others)]
             subprocess.run(  # noqa: S603
@@ -105,14 +120,12 @@ def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.soc
         return None
 
 
-def is_supported() -> bool:
-    # In a frozen program, `sys.executable` would run the program again.
-    return sys.platform == "linux" and bool(sys.executable) and not getattr(sys, "frozen", False)
-
-
 @contextmanager
 def _private_folder(*, create: bool) -> Iterator[Path]:
     """Opens the keepers' folder. Nobody can redirect the path that this yields, and it's short enough for a socket."""
+    # In a frozen program, `sys.executable` would run the program again.
+    if sys.platform != "linux" or not sys.executable or getattr(sys, "frozen", False):
+        raise OSError("this system can't run a keeper")
     path = Path(os.path.expanduser("~"), ".flyte", "hitl-ports")  # `Path.home` can raise.
     if not path.is_absolute():
         raise FileNotFoundError("there is no home folder")
@@ -158,6 +171,9 @@ def _serve_until_needed(path: Path, control: socket.socket, listener: socket.soc
         while control not in (ready := _readable([control, listener, *clients], _CHECK_SECONDS)):
             if time.monotonic() > end or _is_deleted(path):
                 return False
+            if time.process_time() > 1:  # Otherwise, a flood could use up the CPU time that `ulimit -t` allows.
+                with suppress(OSError):
+                    _continue_in_child()
             # Browsers connect in advance. An early reply would stay in that connection, and hide a later script's page.
             for client in ready.intersection(clients):
                 clients.remove(client)
@@ -191,5 +207,11 @@ def _is_deleted(path: Path) -> bool:
     return False
 
 
-if __name__ == "__main__" and os.fork() == 0:  # The script only waits for the parent.
+def _continue_in_child() -> None:
+    if os.fork():
+        os._exit(0)
+
+
+if __name__ == "__main__":
+    _continue_in_child()  # The script waits for the parent.
     _run(Path(sys.argv[1]), *(socket.socket(fileno=int(each)) for each in sys.argv[2:]))

@@ -44,27 +44,40 @@ class Port:
         needs_keeper: Whether `keep` should start a keeper.
     """
 
-    def __init__(self, listener: socket.socket, *reservations: socket.socket, needs_keeper: bool = False) -> None:
+    def __init__(self, listener: socket.socket, *others: socket.socket, needs_keeper: bool = False) -> None:
         self.listener = listener
         self.number: int = listener.getsockname()[1]
-        self._reservations = list(reservations)
+        self._others = list(others)
         self._needs_keeper = needs_keeper
+        self._reserved_until = 0.0
         _ports.add(self)
 
     def new_socket(self, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:
         """Returns a socket that closes with this port."""
-        self._reservations.append(new := socket.socket(family))
+        self._others.append(new := socket.socket(family))
         return new
 
     def keep(self) -> None:
         """Keeps the port after this process has ended. Call it before a browser gets the address."""
         with _starting_keeper:
             needs_keeper, self._needs_keeper = self._needs_keeper, False
-            if needs_keeper and (lease := port_keeper.keep(self.listener, self._reservations)):
-                self._reservations.append(lease)
+            if needs_keeper and (lease := port_keeper.keep(self.listener, self._others, self._reserved_until)):
+                self._others.append(lease)
+
+    def reserve(self, until: float) -> None:
+        """Keeps unrelated scripts from borrowing the port until a Unix time, even if this process is killed."""
+        with _starting_keeper:
+            if until > self._reserved_until:
+                self._reserved_until = until
+                port_keeper.reserve(self.number, until)
+
+    def release(self) -> None:
+        """Undoes `reserve`."""
+        if self._reserved_until:
+            port_keeper.reserve(self.number, 0)
 
     def close(self) -> None:
-        for each in (self.listener, *self._reservations):
+        for each in (self.listener, *self._others):
             each.close()
 
 
@@ -93,38 +106,53 @@ def take_port(preferred: int | None, *, use_keepers: bool = False) -> Port:
     Args:
         use_keepers: Whether to borrow a port from a keeper if possible, and whether `Port.keep` starts one.
     """
-    use_keepers = use_keepers and port_keeper.is_supported()
-    kept = port_keeper.kept_ports() if use_keepers else []
-    # A client that connects before the port is reserved makes the reservation fail, so try the preferred one again.
-    tries = [preferred] * _TRIES if preferred else []
+
+    def borrow(numbers: Iterable[int]) -> Port | None:
+        # Nobody else has had these ports since they were checked.
+        return next((Port(*sockets) for sockets in map(port_keeper.borrow, numbers) if sockets), None)
+
+    def take(numbers: Iterable[int]) -> Port | None:
+        return next(filter(None, (_take_if_safe(each, use_keepers) for each in numbers)), None)
+
+    if preferred:
+        if use_keepers and (port := borrow([preferred])):
+            return port
+        # A client that connects before the port is protected makes that fail, so try again.
+        if port := take([preferred] * _TRIES):
+            if use_keepers:  # Another user may have had it, and left a service worker that would see all later links.
+                port.reserve(port_keeper.FOREVER)
+            return port
+    if use_keepers and (port := borrow(port_keeper.spare_ports())):
+        return port
     # Pick at random. Otherwise, another user could take all other ports, and force us onto one that they control in the
     # browser.
-    for number in (*tries, *kept.copy(), *secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
-        if number in kept:
-            kept.remove(number)
-            if sockets := port_keeper.borrow(number):
-                return Port(*sockets)  # Nobody else has had it since it was checked.
-        if _has_suspect_clients(number, is_listening=False):
-            continue
-        with ExitStack() as unsafe:
-            try:
-                port = unsafe.enter_context(closing(Port(bind(LOOPBACK, number), needs_keeper=use_keepers)))
-                is_clean = _reserve(port)
-            except OSError as error:
-                if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
-                    raise
-                continue
-            if is_clean and not _has_suspect_clients(number, is_listening=True):
-                unsafe.pop_all()
-                return port
+    if port := take(secrets.SystemRandom().sample(_RANDOM_PORTS, 1000)):
+        return port
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
+
+
+def _take_if_safe(number: int, needs_keeper: bool) -> Port | None:
+    if _has_suspect_clients(number, is_listening=False):
+        return None
+    with ExitStack() as unsafe:
+        try:
+            port = unsafe.enter_context(closing(Port(bind(LOOPBACK, number), needs_keeper=needs_keeper)))
+            is_clean = _protect(port)
+        except OSError as error:
+            if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
+                raise
+            return None
+        if not is_clean or _has_suspect_clients(number, is_listening=True):
+            return None
+        unsafe.pop_all()
+        return port
 
 
 def take_address(host: str, number: int) -> Port:
     """Listens on the given address, with less protection than `take_port`. Raises `OSError` if the port is in use."""
     with ExitStack() as on_error:
         port = on_error.enter_context(closing(Port(bind(host, number))))
-        if host == "0.0.0.0" and not _reserve_ipv6(port):  # noqa: S104
+        if host == "0.0.0.0" and not _protect_ipv6(port):  # noqa: S104
             raise OSError("another program has this port on IPv6, which browsers try first")
         if sys.platform == "linux":  # Lets `take_port` reuse the port while old connections are still closing.
             port.listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
@@ -132,20 +160,20 @@ def take_address(host: str, number: int) -> Port:
         return port
 
 
-def _reserve(port: Port) -> bool:
+def _protect(port: Port) -> bool:
     """Keeps others off a port. `False` if someone has a socket or a half-open connection on it."""
-    if sys.platform == "linux":  # Right away, because a client that connects before this makes the reservation fail.
+    if sys.platform == "linux":  # Right away, because a client that connects before this makes the next steps fail.
         port.listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
 
     def bind_all() -> bool:
-        # IPv6 first. On many kernels, a socket on IPv6 lets its owner bypass the reservation for IPv4.
-        return _reserve_ipv6(port) and _reserve_ipv4(port)
+        # IPv6 first. On many kernels, a socket on IPv6 lets its owner bypass the protection for IPv4.
+        return _protect_ipv6(port) and _protect_ipv4(port)
 
     # No connection to another listener can start after the first round. One that completes makes the second one fail.
     return bind_all() and (sys.platform != "linux" or (not _has_half_open_connection(port.number) and bind_all()))
 
 
-def _reserve_ipv4(port: Port) -> bool:
+def _protect_ipv4(port: Port) -> bool:
     """Keeps others from binding a port on any address. `False` if someone already has.
 
     Linux allows that, and doesn't list such a socket. Its owner could take a browser's connection by connecting to it.
@@ -153,13 +181,13 @@ def _reserve_ipv4(port: Port) -> bool:
     if sys.platform != "linux" or _bind_next_to(port, ""):
         return True
     # In sandboxes that imitate Linux, this may fail for every port. Try many, because others may disturb a few.
-    return not any(_can_reserve_a_new_port() for _ in range(20))
+    return not any(_can_protect_a_new_port() for _ in range(20))
 
 
-def _can_reserve_a_new_port() -> bool:
+def _can_protect_a_new_port() -> bool:
     with closing(Port(socket.socket())) as trial:
         trial.number = secrets.choice(_RANDOM_PORTS)
-        if not _reserve_ipv6(trial):
+        if not _protect_ipv6(trial):
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
         # On all addresses and without listening, so that nobody can bind it or connect.
         trial.listener.bind(("", trial.number))
@@ -179,7 +207,7 @@ def _bind_next_to(port: Port, host: str) -> bool:
     return True
 
 
-def _reserve_ipv6(port: Port) -> bool:
+def _protect_ipv6(port: Port) -> bool:
     """Keeps others off a port on IPv6, which browsers and SSH try first for `localhost`. `False` if it's taken."""
     try:
         holder = port.new_socket(socket.AF_INET6)
