@@ -111,9 +111,10 @@ def port_of_another_script(home: Path) -> int:
         return script.link().port
 
 
-def test_a_port_is_reserved_for_a_restart_until_its_question_is_closed(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", ["restartable.py", "keyed.py"])
+def test_a_port_is_reserved_for_a_restart_until_its_question_is_closed(tmp_path: Path, name: str) -> None:
     """The browser stores a review's waiting decisions by address."""
-    run = (SCRIPTS / "restartable.py", f"hitl-test-{uuid.uuid4().hex[:12]}")
+    run = (SCRIPTS / name, f"hitl-test-{uuid.uuid4().hex[:12]}")
     with running_script(*run, home=tmp_path) as script:
         link = visited(script, tmp_path)
     assert port_of_another_script(tmp_path) != link.port
@@ -128,7 +129,7 @@ def test_a_port_is_reserved_for_a_restart_until_its_question_is_closed(tmp_path:
 def test_a_port_that_has_lost_its_keeper_is_only_used_for_its_open_questions(tmp_path: Path) -> None:
     """After a reboot, another user can leave a service worker in a restored tab. It would see all later links."""
     link = kept_link(tmp_path)
-    with running_script(PLAIN, home=tmp_path, environment={"FLYTE_HITL_STORE": str(tmp_path / "other")}) as script:
+    with running_script(PLAIN, home=tmp_path) as script:
         spare = visited(script, tmp_path, 2).port
     kill_port_keepers(tmp_path)
 

@@ -79,6 +79,7 @@ class Service:
         self._reads: dict[str, Once[Request | None]] = {}
         self._in_use: WeakValueDictionary[str, Request] = WeakValueDictionary()
         self._short_reads = Slots(8)  # An inbox reads many requests, and each may have several megabytes.
+        self._large_reads = Slots(2)  # On a slow connection, more would all time out.
 
     async def now(self, *, is_required: bool = False) -> datetime:
         """The current time. Syncs with the store's clock when needed. See `StoreClock.sync`."""
@@ -192,7 +193,8 @@ class Service:
         # next attempt closes those that are left.
         earlier, replaced = known.add(request)
         if isinstance(earlier, BriefRequest):
-            earlier = await self.request(earlier.request_id)
+            async with self._large_reads.acquire():
+                earlier = await self.request(earlier.request_id)
         response = None if earlier is None else await self.response(earlier, verify_missing=True)
         if earlier is not None and response is None and (replaced_by := known.replaced_by(earlier)):
             response = await self.replace(earlier, replaced_by)  # Otherwise, it would close while the caller waits.

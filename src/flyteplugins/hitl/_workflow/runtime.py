@@ -467,13 +467,16 @@ class ProcessRuntime(Runtime):
         # The first question picks the port. The next one may have a key, and a link from an earlier process.
         earlier = recorded if recorded and run != context.SCRIPT else await self._endpoint_of_keyed_questions()
         app = await in_thread(self._embedded_app, earlier.port if earlier else None)
+        record = Endpoint(nonce=new_nonce(), port=app.port)
+        if run == context.SCRIPT:
+            await self.service.store.overwrite(_program_endpoint_path(), record)
         if recorded is None or recorded.port != app.port:
-            await self.service.store.overwrite(path, Endpoint(nonce=new_nonce(), port=app.port))
+            await self.service.store.overwrite(path, record)
         return app.endpoint
 
     async def _endpoint_of_keyed_questions(self) -> Endpoint | None:
-        """Only while one of them is open. Otherwise, all scripts would use a port that another user may have had."""
-        if recorded := await self.service.store.read(endpoint_path(context.SCRIPT), Endpoint):
+        """This program's last port, while a question with a key is open. Another user may have had it since."""
+        if recorded := await self.service.store.read(_program_endpoint_path(), Endpoint):
             keyed = InboxFilter(scope=Origin(run=context.SCRIPT, action=context.SCRIPT).run_id())
             async with contextlib.aclosing(open_ids(self.service, keyed)) as request_ids:
                 if await anext(request_ids, None):
@@ -536,6 +539,11 @@ def _checked_endpoint_path(app: str) -> str:
 def endpoint_path(run: str) -> str:
     """The path of the record with the port of a run's app."""
     return f"endpoints/{hashlib.sha256(run.encode()).hexdigest()[:26]}.json"
+
+
+def _program_endpoint_path() -> str:
+    """All questions with a key have the same run, but one program must not take the port of another."""
+    return endpoint_path(f"{context.SCRIPT} {getattr(sys.modules.get('__main__'), '__file__', '')!a}")
 
 
 _runtimes: dict[tuple[int, str, Settings], Runtime] = {}
