@@ -126,7 +126,27 @@ def test_a_port_is_reserved_for_a_restart_until_its_question_is_closed(tmp_path:
     assert port_of_another_script(tmp_path) == link.port
 
 
-def test_a_port_that_has_lost_its_keeper_is_only_used_for_its_open_questions(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", ["restartable.py", "keyed.py"])
+def test_a_run_does_not_take_back_a_port_that_is_now_reserved_for_another(tmp_path: Path, name: str) -> None:
+    first, second = [(SCRIPTS / each, f"hitl-test-{uuid.uuid4().hex[:12]}") for each in (name, "restartable.py")]
+    with running_script(*first, home=tmp_path) as script:
+        answer_form(answered := visited(script, tmp_path), "7")
+        script.wait_for_success()
+    with running_script(*second, home=tmp_path) as script:
+        assert (link := script.link()).port == answered.port
+
+    with running_script(*first, home=tmp_path) as script:
+        script.wait_for_success()
+    assert port_of_another_script(tmp_path) != link.port
+
+
+def test_a_key_finds_its_port_from_another_script(tmp_path: Path) -> None:
+    link = kept_link(tmp_path)
+    with running_script(shutil.copy(KEYED, tmp_path), home=tmp_path) as script:
+        assert script.link() == link
+
+
+def test_other_scripts_avoid_a_port_that_has_been_without_a_keeper(tmp_path: Path) -> None:
     """After a reboot, another user can leave a service worker in a restored tab. It would see all later links."""
     link = kept_link(tmp_path)
     with running_script(PLAIN, home=tmp_path) as script:

@@ -50,7 +50,7 @@ from ._forms.frames import FrameSpec, FrameTable, is_frame_type, table_of
 from ._forms.python_values import as_python
 from ._forms.validation import ROOT
 from ._storage.objects import MemoryBackend
-from ._storage.records import Request, Response
+from ._storage.records import Origin, Request, Response
 from ._storage.store import Store
 from ._text import short_repr, type_of
 from ._workflow.runtime import Runtime, replace_runtime
@@ -575,7 +575,7 @@ class AnsweringRuntime(Runtime):
         )
         raise failure from None if is_wrapper else error
 
-    async def endpoint(self, run: str, is_answered: Callable[[], Awaitable[bool]]) -> str:
+    async def endpoint(self, origin: Origin, is_answered: Callable[[], Awaitable[bool]]) -> str:
         return "http://answered.invalid"
 
     async def announce(

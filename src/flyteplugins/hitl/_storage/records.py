@@ -515,9 +515,14 @@ class CheckedEndpoint(Record):
 
 
 class Endpoint(Record):
-    """The port on which a run's app was last reached on this machine, so that a restart can use it again."""
+    """The port on which a run's app was last reached on this machine, so that a restart can use it again.
+
+    Attributes:
+        owner: A random name for which the port may be reserved.
+    """
 
     port: int = Field(ge=1, le=65535)
+    owner: str = Field(default="", pattern="^[0-9a-f]{0,32}$")
 
 
 class UploadRecord(RequestRecord):

@@ -394,7 +394,7 @@ async def create_event(
 
     async def find_endpoint() -> str:
         place = question.name, key, turn
-        return await runtime.endpoint(origin.run, lambda: runtime.service.is_answered(origin, place))
+        return await runtime.endpoint(origin, lambda: runtime.service.is_answered(origin, place))
 
     def reuse_turn(*identity: str) -> None:
         """Takes over the turn of a failed question with this identity. The caller may have skipped other ones."""

@@ -240,7 +240,7 @@ class Runtime(ABC):
         self.notifier: Notifier | None = None  # The test kit has none, so tests never send anything.
 
     @abstractmethod
-    async def endpoint(self, run: str, is_answered: Callable[[], Awaitable[bool]]) -> str:
+    async def endpoint(self, origin: Origin, is_answered: Callable[[], Awaitable[bool]]) -> str:
         """Returns the address of the app that shows the forms.
 
         Args:
@@ -296,6 +296,7 @@ class ProcessRuntime(Runtime):
         self._ended_runs = EndedRuns(self.service)
         self._process = os.getpid()
         self._inboxes: set[str] = set()
+        self._recorded: set[str] = set()
         atexit.register(self._end)
         if sys.version_info < (3, 13) and parent_process() is not None and get_start_method() != "spawn":
             # These workers skip `atexit`. They run finalizers, and then wait for their threads.
@@ -406,20 +407,24 @@ class ProcessRuntime(Runtime):
 
     # Finding an app
 
-    async def endpoint(self, run: str, is_answered: Callable[[], Awaitable[bool]]) -> str:
+    async def endpoint(self, origin: Origin, is_answered: Callable[[], Awaitable[bool]]) -> str:
         """Finds the operator's app or the one on the cluster, or starts one in this process."""
         with self._lock:
-            once = self._endpoints[run]
+            once = self._endpoints[origin.run]
         try:
-            return await once.get(lambda: self._find_endpoint(run))
+            address = await once.get(lambda: self._find_endpoint(origin))
         except AppUnavailable as error:
             if not await is_answered():
                 raise
             logger.warning("This question is already answered, so the workflow continues without an app. %s", error)
-            address = await last_endpoint(self.service.store, self._settings.endpoint or app_name(self._url))
-            return self._settings.public_address or address or ""
+            last = await last_endpoint(self.service.store, self._settings.endpoint or app_name(self._url))
+            return self._settings.public_address or last or ""
+        if self._app is not None and origin.run == context.SCRIPT:
+            for path in filter(None, (_key_endpoint_path(origin), _program_endpoint_path())):
+                await self._record_port(self._app, path)
+        return address
 
-    async def _find_endpoint(self, run: str) -> str:
+    async def _find_endpoint(self, origin: Origin) -> str:
         # Fail before starting an app if the store can't be used.
         store_id = (await self.service.links()).store_id()
         endpoint = self._settings.endpoint
@@ -427,7 +432,7 @@ class ProcessRuntime(Runtime):
             if self._settings.check_endpoint:
                 await self._checked.get(lambda: self._check(endpoint, store_id))
             return self._settings.public_address or endpoint
-        return await (self._cluster_endpoint(store_id) if context.is_remote() else self._embedded_endpoint(run))
+        return await (self._cluster_endpoint(store_id) if context.is_remote() else self._embedded_endpoint(origin))
 
     async def _check(self, endpoint: str, store_id: str) -> None:
         """Checks the operator's app once per process. Another program may be running at its address."""
@@ -461,36 +466,41 @@ class ProcessRuntime(Runtime):
             record = CheckedEndpoint(nonce=new_nonce(), address=address, checked_at=self.service.clock.now())
             await self.service.store.overwrite(_checked_endpoint_path(app), record)
 
-    async def _embedded_endpoint(self, run: str) -> str:
-        path = endpoint_path(run)
-        recorded = await self.service.store.read(path, Endpoint)
-        # The first question picks the port. The next one may have a key, and a link from an earlier process.
-        earlier = recorded if recorded and run != context.SCRIPT else await self._endpoint_of_keyed_questions()
-        app = await in_thread(self._embedded_app, earlier.port if earlier else None)
-        record = Endpoint(nonce=new_nonce(), port=app.port)
-        if run == context.SCRIPT:
-            await self.service.store.overwrite(_program_endpoint_path(), record)
-        if recorded is None or recorded.port != app.port:
-            await self.service.store.overwrite(path, record)
+    async def _embedded_endpoint(self, origin: Origin) -> str:
+        app = self._app or await in_thread(self._embedded_app, await self._earlier_endpoint(origin))
+        await self._record_port(app, endpoint_path(origin.run))
         return app.endpoint
 
-    async def _endpoint_of_keyed_questions(self) -> Endpoint | None:
-        """This program's last port, while a question with a key is open. Another user may have had it since."""
-        if recorded := await self.service.store.read(_program_endpoint_path(), Endpoint):
+    async def _earlier_endpoint(self, origin: Origin) -> Endpoint | None:
+        """Where an earlier process showed this run, or this key."""
+        store = self.service.store
+        own = _key_endpoint_path(origin) if origin.run == context.SCRIPT else endpoint_path(origin.run)
+        if recorded := await store.read(own, Endpoint):
+            return recorded
+        # The first question picks the port. The next one may have a key, and a link from an earlier process.
+        if (path := _program_endpoint_path()) and (recorded := await store.read(path, Endpoint)):
             keyed = InboxFilter(scope=Origin(run=context.SCRIPT, action=context.SCRIPT).run_id())
             async with contextlib.aclosing(open_ids(self.service, keyed)) as request_ids:
-                if await anext(request_ids, None):
+                if await anext(request_ids, None):  # Otherwise, avoid the port. Another user may have had it since.
                     return recorded
         return None
 
-    def _embedded_app(self, preferred_port: int | None) -> EmbeddedApp:
+    def _embedded_app(self, earlier: Endpoint | None) -> EmbeddedApp:
         # Imported here because pods and the test kit need no app.
         from ..app.embedded import EmbeddedApp
 
+        port, owner = (earlier.port, earlier.owner) if earlier else (None, None)
         with self._lock:
             if self._app is None:
-                self._app = EmbeddedApp(self.service, self._settings, preferred_port)
+                self._app = EmbeddedApp(self.service, self._settings, port, owner or new_nonce())
             return self._app
+
+    async def _record_port(self, app: EmbeddedApp, path: str) -> None:
+        if path not in self._recorded:
+            recorded = await self.service.store.read(path, Endpoint)
+            if recorded is None or (recorded.port, recorded.owner) != (app.port, app.owner):
+                await self.service.store.overwrite(path, Endpoint(nonce=new_nonce(), port=app.port, owner=app.owner))
+            self._recorded.add(path)
 
     # Exiting
 
@@ -541,9 +551,14 @@ def endpoint_path(run: str) -> str:
     return f"endpoints/{hashlib.sha256(run.encode()).hexdigest()[:26]}.json"
 
 
-def _program_endpoint_path() -> str:
-    """All questions with a key have the same run, but one program must not take the port of another."""
-    return endpoint_path(f"{context.SCRIPT} {getattr(sys.modules.get('__main__'), '__file__', '')!a}")
+def _key_endpoint_path(origin: Origin) -> str:
+    """All keys of scripts have the same run, but one script must not take the port of another."""
+    return endpoint_path(f"{context.SCRIPT} key {origin.action}")
+
+
+def _program_endpoint_path() -> str | None:
+    file = getattr(sys.modules.get("__main__"), "__file__", None)
+    return endpoint_path(f"{context.SCRIPT} file {os.path.normpath(file)!a}") if file else None
 
 
 _runtimes: dict[tuple[int, str, Settings], Runtime] = {}

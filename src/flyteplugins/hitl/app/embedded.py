@@ -43,14 +43,18 @@ _JOIN_SECONDS = 20.0  # Longer than the server's own limit, in case the disk han
 class EmbeddedApp:
     """The app on a loopback port, in a thread of this process.
 
-    It takes `preferred_port` if that is free, so that tabs from an earlier run keep working.
+    It takes `preferred_port` if that is free, so that tabs from an earlier run keep working. See `take_port` for
+    `owner`.
     """
 
-    def __init__(self, service: Service, settings: Settings, preferred_port: int | None = None) -> None:
+    def __init__(
+        self, service: Service, settings: Settings, preferred_port: int | None = None, owner: str = ""
+    ) -> None:
         self._service = service
         self._settings = settings
-        self._port = take_port(preferred_port, use_keepers=settings.keep_port)
+        self._port = take_port(preferred_port, owner=owner, use_keepers=settings.keep_port)
         self.port = self._port.number
+        self.owner = owner
         self._connections: set[Any] = set()
         self._restartable: set[str] = set()
         service.outcome_listeners.append(lambda response: self._restartable.discard(response.request_id))

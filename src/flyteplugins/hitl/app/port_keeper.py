@@ -3,13 +3,14 @@
 A browser tab outlives its script, and contacts the port again when someone reloads it or returns to it. Another user's
 program could then get the link, or attack the browser. So the script hands its sockets to a *keeper*: a small process
 that runs this file. The keeper tells browsers that the script has ended, and lends the sockets to later scripts, one at
-a time. A script only starts another keeper if none is spare, or if it needs its old port and that has none.
+a time.
 
 A keeper listens on a Unix socket in `~/.flyte/hitl-ports`, and sends its sockets to the script that connects. That
 connection is the *lease*. It closes however the script ends, and the keeper then takes over again.
 
-A restarted run needs its old port, because browsers store a review's waiting decisions by address. So the socket file's
-modification time says until when the port is *reserved*. Until then, only scripts that ask for it by number get it.
+A restarted run needs its old port, because browsers store a review's waiting decisions by address. So a script can
+*reserve* its port with an empty file next to the socket. The file's name says for whom, and its modification time says
+until when. Unlike a file's content, both can be written on a full disk.
 
 A keeper runs for weeks, so this module only imports the standard library.
 """
@@ -55,21 +56,28 @@ If its question is still open, run the script again, and open the link that it p
 # In a script
 
 
-def spare_ports() -> list[int]:
-    """The ports of keepers that aren't reserved. The oldest comes first, so that scripts usually get the same port."""
-    reserved_until: dict[int, float] = {}
+def kept_ports() -> dict[int, str | None]:
+    """The ports that have or had a keeper, each with the owner of its reservation, if there is one."""
+    owners: dict[int, str | None] = {}
     with suppress(OSError), _private_folder(create=False) as folder:
-        for file in folder.glob(f"{_machine()}-*"):
+        for file in sorted(folder.glob(f"{_machine()}-*")):  # A reservation comes after its socket.
             with suppress(OSError, ValueError):
-                reserved_until[int(file.name.rpartition("-")[2])] = file.stat().st_mtime
-    return sorted((port for port, end in reserved_until.items() if end <= time.time()), key=reserved_until.__getitem__)
+                _, port, *owner = file.name.split("-")
+                if not owner:
+                    owners[int(port)] = None
+                elif file.stat().st_mtime > time.time():
+                    owners[int(port)] = owner[0]
+                else:
+                    file.unlink()
+    return owners
 
 
-def reserve(port: int, until: float) -> None:
-    """Reserves a port until a Unix time, if it has a keeper."""
+def reserve(port: int, owner: str, until: float) -> None:
+    """Reserves a port until a Unix time, if it has a keeper. A time in the past ends the reservation."""
     with suppress(OSError), _private_folder(create=False) as folder:
-        file = folder / f"{_machine()}-{port}"
-        if file.stat().st_mtime < FOREVER:
+        file = folder / f"{_machine()}-{port}-{owner}"
+        if (folder / f"{_machine()}-{port}").exists() and not (file.exists() and file.stat().st_mtime == FOREVER):
+            file.touch()
             os.utime(file, (until, until))
 
 
@@ -91,7 +99,7 @@ def borrow(port: int) -> list[socket.socket]:
     return []
 
 
-def keep(listener: socket.socket, others: Iterable[socket.socket], reserved_until: float) -> socket.socket | None:
+def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.socket | None:
     """Starts a keeper for a listener and the other sockets on its port. Returns the lease, or `None` if that fails."""
     try:
         lease, keepers_end = socket.socketpair()
@@ -99,7 +107,6 @@ def keep(listener: socket.socket, others: Iterable[socket.socket], reserved_unti
             name = f"{_machine()}-{listener.getsockname()[1]}"
             (folder / name).unlink(missing_ok=True)
             control.bind(str(folder / name))
-            os.utime(folder / name, (reserved_until, reserved_until))
             control.listen()
             descriptors = [each.fileno() for each in (control, keepers_end, listener, *others)]
             subprocess.run(  # noqa: S603

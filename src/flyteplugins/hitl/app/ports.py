@@ -41,13 +41,17 @@ class Port:
     """A listener, and the sockets that keep other users off its port.
 
     Args:
+        owner: Who it is reserved for. A restarted run has the same owner.
         needs_keeper: Whether `keep` should start a keeper.
     """
 
-    def __init__(self, listener: socket.socket, *others: socket.socket, needs_keeper: bool = False) -> None:
+    def __init__(
+        self, listener: socket.socket, *others: socket.socket, owner: str = "", needs_keeper: bool = False
+    ) -> None:
         self.listener = listener
         self.number: int = listener.getsockname()[1]
         self._others = list(others)
+        self._owner = owner
         self._needs_keeper = needs_keeper
         self._reserved_until = 0.0
         _ports.add(self)
@@ -59,22 +63,22 @@ class Port:
 
     def keep(self) -> None:
         """Keeps the port after this process has ended. Call it before a browser gets the address."""
-        with _starting_keeper:
+        with _keeper_lock:
             needs_keeper, self._needs_keeper = self._needs_keeper, False
-            if needs_keeper and (lease := port_keeper.keep(self.listener, self._others, self._reserved_until)):
+            if needs_keeper and (lease := port_keeper.keep(self.listener, self._others)):
                 self._others.append(lease)
+                port_keeper.reserve(self.number, self._owner, self._reserved_until)
 
     def reserve(self, until: float) -> None:
         """Keeps unrelated scripts from borrowing the port until a Unix time, even if this process is killed."""
-        with _starting_keeper:
+        with _keeper_lock:
             if until > self._reserved_until:
                 self._reserved_until = until
-                port_keeper.reserve(self.number, until)
+                port_keeper.reserve(self.number, self._owner, until)
 
     def release(self) -> None:
-        """Undoes `reserve`."""
-        if self._reserved_until:
-            port_keeper.reserve(self.number, 0)
+        """Ends the owner's reservation, unless it lasts forever."""
+        port_keeper.reserve(self.number, self._owner, 0)
 
     def close(self) -> None:
         for each in (self.listener, *self._others):
@@ -83,46 +87,48 @@ class Port:
 
 _ports: weakref.WeakSet[Port] = weakref.WeakSet()
 
-_starting_keeper = threading.Lock()
-"""Forks wait for this. Otherwise, they would inherit a pipe of `subprocess`, and block it until they exit."""
+_keeper_lock = threading.Lock()
+"""Forks wait for this, too. While a keeper starts, they would inherit a pipe, and block that until they exit."""
 
 
 def _close_ports_in_fork() -> None:
     """Otherwise, a worker that outlives this process would hold its ports, and the next run couldn't use them."""
-    _starting_keeper.release()
+    _keeper_lock.release()
     for port in _ports:
         port.close()
 
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(
-        before=_starting_keeper.acquire, after_in_parent=_starting_keeper.release, after_in_child=_close_ports_in_fork
+        before=_keeper_lock.acquire, after_in_parent=_keeper_lock.release, after_in_child=_close_ports_in_fork
     )
 
 
-def take_port(preferred: int | None, *, use_keepers: bool = False) -> Port:
+def take_port(preferred: int | None, *, owner: str = "", use_keepers: bool = False) -> Port:
     """Listens on a port on which no other user can get a browser's requests.
 
     Args:
+        owner: Letters and digits that identify the caller. It never gets a port that is reserved for another owner.
         use_keepers: Whether to borrow a port from a keeper if possible, and whether `Port.keep` starts one.
     """
 
     def borrow(numbers: Iterable[int]) -> Port | None:
-        # Nobody else has had these ports since they were checked.
-        return next((Port(*sockets) for sockets in map(port_keeper.borrow, numbers) if sockets), None)
+        lent = map(port_keeper.borrow, numbers) if use_keepers else ()
+        return next((Port(*sockets, owner=owner) for sockets in lent if sockets), None)
 
     def take(numbers: Iterable[int]) -> Port | None:
-        return next(filter(None, (_take_if_safe(each, use_keepers) for each in numbers)), None)
+        return next(filter(None, (_take_if_safe(each, owner, use_keepers) for each in numbers)), None)
 
-    if preferred:
-        if use_keepers and (port := borrow([preferred])):
+    kept = port_keeper.kept_ports() if use_keepers else {}
+    if preferred and kept.get(preferred) in (None, owner):
+        if port := borrow([preferred] * 2):  # A home folder on the network may fail once.
             return port
         # A client that connects before the port is protected makes that fail, so try again.
         if port := take([preferred] * _TRIES):
-            if use_keepers:  # Another user may have had it, and left a service worker that would see all later links.
-                port.reserve(port_keeper.FOREVER)
+            # Another user may have had it, and left a service worker there that would see the links of other scripts.
+            port.reserve(port_keeper.FOREVER)
             return port
-    if use_keepers and (port := borrow(port_keeper.spare_ports())):
+    if port := borrow(number for number, reserved_for in kept.items() if reserved_for is None):
         return port
     # Pick at random. Otherwise, another user could take all other ports, and force us onto one that they control in the
     # browser.
@@ -131,12 +137,12 @@ def take_port(preferred: int | None, *, use_keepers: bool = False) -> Port:
     raise AppUnavailable("Other programs are using nearly all ports of this machine. Stop them, and try again.")
 
 
-def _take_if_safe(number: int, needs_keeper: bool) -> Port | None:
+def _take_if_safe(number: int, owner: str, needs_keeper: bool) -> Port | None:
     if _has_suspect_clients(number, is_listening=False):
         return None
     with ExitStack() as unsafe:
         try:
-            port = unsafe.enter_context(closing(Port(bind(LOOPBACK, number), needs_keeper=needs_keeper)))
+            port = unsafe.enter_context(closing(Port(bind(LOOPBACK, number), owner=owner, needs_keeper=needs_keeper)))
             is_clean = _protect(port)
         except OSError as error:
             if error.errno not in (errno.EADDRINUSE, errno.EACCES):  # Windows reserves some ports.
