@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from playwright.sync_api import Browser, expect
+from playwright.sync_api import Browser, Route, expect
 
 from tests.support.browser import accepted, watched_page
 from tests.support.sites import LocalApp
@@ -42,8 +42,14 @@ def test_review_10_000_items(browser: Browser, app: LocalApp) -> None:
         sizes: list[int] = []
         page.on("request", lambda sent: sizes.append(len(sent.post_data or "")))
         page.keyboard.press("a")
-        page.get_by_role("dialog").get_by_role("button", name="Apply").click()
+        held: list[Route] = []
+        page.route("**/review/progress", lambda route: held.append(route), times=1)
+        with page.expect_request("**/review/progress"):
+            page.get_by_role("dialog").get_by_role("button", name="Apply").click()
         expect(decided).to_have_text(f"{COUNT:,}", timeout=30_000)
+        warns = page.evaluate("!dispatchEvent(new Event('beforeunload', { cancelable: true }))")
+        assert warns, "leaving would save only a part of the change"
+        held[0].continue_()
         expect(saved).to_have_text("All saved", timeout=60_000)
         assert max(sizes) < 64_000, "a request needs a temporary file in the app"
         assert page.evaluate("document.querySelectorAll('*').length") < 500, "the page renders invisible items"

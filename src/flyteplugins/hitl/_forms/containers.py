@@ -318,7 +318,7 @@ class ObjectType(CompoundType):
         """The names of hidden members, which extra ones can't have."""
         return cast("Sequence[str]", self.node.get("propertyNames", {}).get("not", {}).get("enum", ()))
 
-    @property
+    @cached_property
     def _names(self) -> str:
         return join_words([f"`{name}`" for name in self.shown_members]) or "no members"
 

@@ -212,6 +212,12 @@ class ReviewQueue {
     this.on.closed();
   }
 
+  // Whether decisions may be lost if the page is closed now. With a full disk, storage loses them without an error.
+  get isAtRisk() {
+    const isSplit = versionsOf(this.nextBatch()).size < this.pending.size; // Only one batch is sent on the way out.
+    return !this.isFinal && (this.failures > 0 || isSplit);
+  }
+
   sendOnTheWayOut() {
     if (!this.isClosed && !this.isEmpty && connection.isFresh) fetch(this.address, this.message(this.nextBatch(), true)).catch(() => {});
   }
@@ -230,6 +236,7 @@ class ReviewQueue {
       // Another program has written there.
     }
     this.changes.sort((one, other) => one.version - other.version);
+    this.device.continueAfter(this.changes.at(-1)?.version ?? 0); // An older tab may have set the stored version back.
     return this.changes.length > length;
   }
 

@@ -123,9 +123,7 @@ class Review {
       this.show(Number(link.dataset.item) - 1);
     });
     addEventListener("beforeunload", (event) => {
-      // With a full disk, the browser's storage may lose decisions without an error.
-      const isWaiting = this.queue.failures > 0 && !this.queue.isFinal;
-      if (isWaiting || (!this.isDone && this.forms?.typed().length)) event.preventDefault();
+      if (this.queue.isAtRisk || (!this.isDone && this.forms?.typed().length)) event.preventDefault();
     });
     document.addEventListener("keydown", (event) => pressKey(this, event));
     for (const kind of ["pointerdown", "input"]) {
