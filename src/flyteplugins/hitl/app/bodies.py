@@ -246,8 +246,13 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
         request = await read_request(http_request, query["request_id"], credentials, takes_turn=False)
         if Form(request.question.answer_schema).takes_files:
             # An error page shows the question, and a response path doesn't give access to that.
-            body = await _read_form_with_files(kind, http_request, request, is_visible=credentials.opens_pages)
-            await take_turn(http_request, state_of(http_request).limits.answers)
+            answers = state_of(http_request).limits.answers
+            try:
+                body = await _read_form_with_files(kind, http_request, request, is_visible=credentials.opens_pages)
+            except InvalidAnswer:
+                await take_turn(http_request, answers)  # The error page costs as much as an answer.
+                raise
+            await take_turn(http_request, answers)
             return body
 
     async def parsed(content: IO[bytes]) -> FormT:
