@@ -18,7 +18,7 @@ help: ## Lists the targets.
 
 demo: $(STAMPS)/package ## Runs an example that asks a question.
 	@echo "Running examples/human_in_the_loop.py: open the link that it prints, and answer."
-	@$(BIN)/python examples/human_in_the_loop.py
+	@FLYTE_HITL_KEEP_PORT=false $(BIN)/python examples/human_in_the_loop.py
 
 test: ## Runs all checks and tests.
 	@$(MAKE) --no-print-directory --jobs=5 check pytest

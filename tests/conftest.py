@@ -41,7 +41,7 @@ def pytest_collection_finish() -> None:
     gc.enable()
 
 
-@pytest.fixture(scope="session", autouse=True)
+@pytest.fixture(scope="module", autouse=True)
 def _no_keepers_left(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     yield
     kill_port_keepers(tmp_path_factory.getbasetemp())

@@ -128,7 +128,7 @@ def test_open_starts_the_browser_or_prints_the_link(
     monkeypatch.setattr(webbrowser, "open", open_browser)
 
     command = ["open", request.request_id] if page == "form" else ["inbox", "--open"]
-    done = hitl(*command, store=asker.store, FLYTE_HITL_ENDPOINT="https://hitl.example.org", FLYTE_HITL_KEEP_PORT="0")
+    done = hitl(*command, store=asker.store, FLYTE_HITL_ENDPOINT="https://hitl.example.org")
 
     path = f"form/{request.request_id}?token=" if page == "form" else "?inbox=all."
     assert opened[0].startswith(f"https://hitl.example.org/{path}")

@@ -8,6 +8,7 @@ import shutil
 import signal
 import socket
 import sys
+import time
 import uuid
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -17,6 +18,7 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, expect
 
+from tests.promises.events import flyte_hitl
 from tests.support.browser import accepted, send
 from tests.support.pages import answer_form
 from tests.support.processes import LOOPBACK, accepts_connections, kill_port_keepers, port_keepers
@@ -30,8 +32,13 @@ PLAIN = SCRIPTS / "ten_questions.py"
 ENDED = "The script behind this link has ended."
 
 
+@pytest.fixture(autouse=True)
+def _outside_of_ci(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("CI", raising=False)
+
+
 def visit(link: Link) -> httpx.Response:
-    return httpx.get(link.url, headers={"Sec-Fetch-Dest": "document"}, timeout=60)
+    return httpx.get(link.url, timeout=60)
 
 
 def visited(script: RunningScript, home: Path, keepers: int = 1) -> Link:
@@ -189,7 +196,7 @@ def test_a_keeper_has_no_secrets_and_exits_when_its_folder_is_deleted(tmp_path: 
 def test_a_terminal_keeps_the_ports_of_its_link_and_of_the_address_that_opens_the_browser(tmp_path: Path) -> None:
     """Another user can keep the browser's first request from arriving, for example with a flood."""
     opened = tmp_path / "opened"
-    desktop = {"CI": "", "SSH_CONNECTION": "", "SSH_TTY": "", "DISPLAY": ":0"}
+    desktop = {"SSH_CONNECTION": "", "SSH_TTY": "", "DISPLAY": ":0"}
     desktop["BROWSER"] = f"sh -c 'echo $0 > {opened}' %s"
     with terminal_script(KEYED, home=tmp_path, environment=desktop) as script:
         address = script.wait_for(lambda: opened.exists() and opened.read_text(), "the browser")
@@ -201,22 +208,38 @@ def test_a_terminal_keeps_the_ports_of_its_link_and_of_the_address_that_opens_th
 
 
 def test_a_worker_that_is_forked_while_a_keeper_starts_blocks_neither_the_app_nor_its_port(tmp_path: Path) -> None:
-    with terminal_script(SCRIPTS / "forks_early.py", home=tmp_path, environment={"CI": ""}) as script:
+    with terminal_script(SCRIPTS / "forks_early.py", home=tmp_path) as script:
         visit(link := script.link()).raise_for_status()
         script.stop(signal.SIGKILL)
 
         assert ENDED in visit(link).text
 
 
-@pytest.mark.parametrize("reason", ["no browser", "turned off", "open folder"])
-def test_a_script_that_starts_no_keeper_still_works(tmp_path: Path, reason: str) -> None:
-    if reason == "open folder":
-        (folder := tmp_path / ".flyte" / "hitl-ports").mkdir(parents=True)
-        folder.chmod(0o777)
-    setting = {"FLYTE_HITL_KEEP_PORT": str(reason != "turned off")}
-    with running_script(KEYED, home=tmp_path, environment=setting) as script:
-        if reason != "no browser":
-            visit(script.link())
+def test_any_connection_starts_a_keeper_as_soon_as_that_is_possible(tmp_path: Path) -> None:
+    """Another user can hold up the browser's request with a flood, or fill the disk for a moment."""
+    (folder := tmp_path / ".flyte" / "hitl-ports").mkdir(parents=True)
+    folder.chmod(0o777)
+    with running_script(KEYED, home=tmp_path) as script, socket.create_connection((LOOPBACK, script.link().port)):
+        visit(script.link())
+        time.sleep(0.5)
+        assert not port_keepers(tmp_path)
+
+        folder.chmod(0o700)
+        script.wait_for(lambda: port_keepers(tmp_path), "a keeper")
+
+
+def test_a_script_that_nobody_connects_to_starts_no_keeper(tmp_path: Path) -> None:
+    with running_script(KEYED, home=tmp_path) as script:
+        flyte_hitl("answer", script.link().request_id, "7", store=str(tmp_path / ".flyte" / "hitl"))
+        script.wait_for_success()
+
+    assert not port_keepers(tmp_path)
+
+
+@pytest.mark.parametrize("variable", ["FLYTE_HITL_KEEP_PORT=false", "CI=true", "PYTEST_CURRENT_TEST=test_it"])
+def test_keepers_can_be_turned_off(tmp_path: Path, variable: str) -> None:
+    name, value = variable.split("=")
+    with running_script(KEYED, home=tmp_path, environment={name: value}) as script:
         answer_form(script.link(), "7")
         script.wait_for_success()
 

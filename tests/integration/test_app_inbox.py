@@ -221,7 +221,6 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
     monkeypatch.setattr(webbrowser, "open", open_browser)
     for name, value in {
         "FLYTE_HITL_STORE": str(tmp_path),
-        "FLYTE_HITL_KEEP_PORT": "false",
         "DISPLAY": ":0",
         "CI": "",
         "SSH_CONNECTION": "",

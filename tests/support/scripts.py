@@ -200,6 +200,6 @@ def running_script(
 
 def clean_environment(home: Path) -> dict[str, str]:
     """Returns the environment variables of a machine without settings for Flyte or a cloud."""
-    configured = ("FLYTE", "UNION", "AWS_", "AZURE_", "GOOGLE_")
+    configured = ("FLYTE", "UNION", "AWS_", "AZURE_", "GOOGLE_", "PYTEST_CURRENT_TEST")
     kept = {name: value for name, value in os.environ.items() if not name.startswith(configured)}
     return kept | {"HOME": str(home), "NO_PROXY": "127.0.0.1"}

@@ -213,7 +213,7 @@ class LocalApp(Asker):
     def __init__(self, store: str, **settings: Any) -> None:
         self.clock = Clock()
         super().__init__(store, clock=self.clock)
-        self._settings = Settings(keep_port=False, **settings)  # Tests play the program that takes the port.
+        self._settings = Settings(**settings)
         self.port = 0
         self.restart()
 

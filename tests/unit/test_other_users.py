@@ -20,6 +20,7 @@ import httpx
 import pytest
 
 from flyteplugins.hitl import show
+from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.links import Links
 from flyteplugins.hitl._flyte.endpoint import ServerKind, is_script_app, probe
 from flyteplugins.hitl.app import embedded, ports
@@ -53,7 +54,7 @@ def test_a_launcher_that_finishes_quickly_does_not_cause_a_second_tab(monkeypatc
     monkeypatch.setattr(webbrowser, "_tryorder", ["xdg-open", "gio"])
     monkeypatch.setattr(webbrowser, "get", lambda *_: Launcher("xdg-open"))
 
-    assert asyncio.run(embedded.open_link("http://127.0.0.1/", keep_port=False))
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/", Settings()))
     assert len(opened) == 1
 
 
@@ -76,7 +77,7 @@ def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_soc
     monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", connect)
     monkeypatch.setattr(embedded, "is_own_connection", lambda *ends: searches.append(ends))
-    assert asyncio.run(embedded.open_link("http://127.0.0.1/", keep_port=False))
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/", Settings()))
     assert not searches
 
 
@@ -249,7 +250,7 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
 
     monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
     monkeypatch.setattr(webbrowser, "open", open_browser)
-    assert asyncio.run(embedded.open_link("http://127.0.0.1/", keep_port=False))
+    assert asyncio.run(embedded.open_link("http://127.0.0.1/", Settings()))
 
 
 def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -103,7 +103,7 @@ def _is_own_wheel(file: Path) -> bool:
         return False
     if os.name != "posix":
         return True
-    paths = (file, *file.parents)
+    paths = (file, *file.parents, file.resolve(), *file.resolve().parents)
     # Outside of folders like /tmp, the owner chose to share the file, such as with a team.
     is_public = any(each.stat().st_mode & stat.S_IWOTH for each in paths)
     is_replaceable = is_public and any(map(is_writable_by_others, paths))

@@ -52,7 +52,7 @@ class EmbeddedApp:
     ) -> None:
         self._service = service
         self._settings = settings
-        self._port = take_port(preferred_port, owner=owner, use_keepers=settings.keep_port)
+        self._port = take_port(preferred_port, owner=owner, use_keepers=_uses_keepers(settings))
         self.port = self._port.number
         self.owner = owner
         self._connections: set[Any] = set()
@@ -89,7 +89,7 @@ class EmbeddedApp:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
         if _has_screen():
             url = f"{self.endpoint}/next?{urlencode({'inbox': inbox_key})}"
-            self._redirects.append(background.submit(partial(open_link, url, keep_port=self._settings.keep_port)))
+            self._redirects.append(background.submit(partial(open_link, url, self._settings)))
             while len(self._redirects) > _MAX_REDIRECTS:
                 self._redirects.pop(0).cancel()
 
@@ -112,7 +112,7 @@ class EmbeddedApp:
                 os.dup2(nothing.fileno(), connection.transport.get_extra_info("socket").fileno(), inheritable=False)
 
     def _run(self) -> None:
-        if _has_terminal():  # Otherwise, wait for the first visit, so that tests and batch jobs start no keeper.
+        if _has_terminal():  # Otherwise, wait until someone connects, so that batch jobs start no keeper.
             self._port.keep()
 
         from .server import EmbeddedServer
@@ -125,14 +125,11 @@ class EmbeddedApp:
         server.run([self._port.listener])
 
 
-async def open_link(url: str, *, keep_port: bool) -> bool:
+async def open_link(url: str, settings: Settings) -> bool:
     """Opens a link in the browser, and returns whether that worked.
 
     Other users can see the browser's arguments in `ps`. So it gets a local address that redirects only this user, once.
-
-    Args:
-        keep_port: Whether that address gets a keeper. Without one, another user could delay the browser, and then
-            take the port.
+    That address needs a keeper, too. Otherwise, another user could delay the browser, and then take the port.
     """
     path, is_open, loop = f"/{secrets.token_urlsafe(16)}", asyncio.Event(), asyncio.get_running_loop()
 
@@ -159,7 +156,7 @@ async def open_link(url: str, *, keep_port: bool) -> bool:
                     tasks.append(asyncio.create_task(redirect(client.dup())))
             await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
-    with closing(await in_thread(partial(take_port, None, use_keepers=keep_port))) as port:
+    with closing(await in_thread(partial(take_port, None, use_keepers=_uses_keepers(settings)))) as port:
         await in_thread(port.keep)
         port.listener.setblocking(False)
         server = (LOOPBACK, port.number)
@@ -184,14 +181,19 @@ def _start_browser(address: str) -> bool:
     return webbrowser.open(address)
 
 
+def _uses_keepers(settings: Settings) -> bool:
+    """Tests shouldn't leave processes behind."""
+    return settings.keep_port and not any(map(os.environ.get, ("CI", "PYTEST_CURRENT_TEST")))
+
+
 def _has_terminal() -> bool:
     try:
-        return sys.stdout.isatty() and not os.environ.get("CI")
+        return sys.stdout.isatty()
     except (AttributeError, ValueError):  # It is missing, closed, or not a file.
         return False
 
 
 def _has_screen() -> bool:
-    if not _has_terminal() or any(map(os.environ.get, ("SSH_CONNECTION", "SSH_TTY"))):
+    if not _has_terminal() or any(map(os.environ.get, ("CI", "SSH_CONNECTION", "SSH_TTY"))):
         return False
     return sys.platform in ("darwin", "win32") or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY")))

@@ -105,9 +105,11 @@ def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.soc
         lease, keepers_end = socket.socketpair()
         with lease, keepers_end, _private_folder(create=True) as folder, socket.socket(socket.AF_UNIX) as control:
             name = f"{_machine()}-{listener.getsockname()[1]}"
-            (folder / name).unlink(missing_ok=True)
-            control.bind(str(folder / name))
+            new = folder / f"new-{name}"  # Until it listens, `borrow` would take it for a leftover.
+            new.unlink(missing_ok=True)
+            control.bind(str(new))
             control.listen()
+            new.replace(folder / name)
             descriptors = [each.fileno() for each in (control, keepers_end, listener, *others)]
             subprocess.run(  # noqa: S603
                 [sys.executable, "-I", "-S", __file__, str(folder.resolve() / name), *map(str, descriptors)],
@@ -123,7 +125,7 @@ def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.soc
             )
             return lease.dup()
     except (OSError, subprocess.CalledProcessError) as error:
-        logger.info("Once this process has ended, another user can take its port: %s", error)
+        logger.debug("Once this process has ended, another user can take its port: %s", error)
         return None
 
 

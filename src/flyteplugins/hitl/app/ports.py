@@ -62,10 +62,10 @@ class Port:
         return new
 
     def keep(self) -> None:
-        """Keeps the port after this process has ended. Call it before a browser gets the address."""
+        """Keeps the port after this process has ended. If that fails, the next call tries again."""
         with _keeper_lock:
-            needs_keeper, self._needs_keeper = self._needs_keeper, False
-            if needs_keeper and (lease := port_keeper.keep(self.listener, self._others)):
+            if self._needs_keeper and (lease := port_keeper.keep(self.listener, self._others)):
+                self._needs_keeper = False
                 self._others.append(lease)
                 port_keeper.reserve(self.number, self._owner, self._reserved_until)
 

@@ -337,13 +337,13 @@ class EmbeddedServer(_Server):
 
     Args:
         is_stopped: Stops the server, after everyone whose answer was accepted has seen the page that says so.
-        on_first_visit: Called in a thread once a browser or `flyte hitl` has found the app.
+        on_contact: Called in a thread when someone first connects, and then at most once a second.
     """
 
     _log_level = logging.ERROR  # The script's log doesn't need to say that this server starts and stops.
 
     def __init__(
-        self, service: Service, settings: Settings, is_stopped: threading.Event, on_first_visit: Callable[[], None]
+        self, service: Service, settings: Settings, is_stopped: threading.Event, on_contact: Callable[[], None]
     ) -> None:
         # Nobody signs in here, so a header with a name would come from the client itself.
         app = create_app(service, settings=replace(settings, identity_header=None), is_local=True)
@@ -351,13 +351,16 @@ class EmbeddedServer(_Server):
         self._unconfirmed: set[str] = app.state.hitl.unconfirmed
         self._proofs: Proofs = app.state.hitl.proofs
         self._is_stopped = is_stopped
-        self._on_first_visit: Callable[[], None] | None = on_first_visit
+        self._on_contact = on_contact
+        self._contact_at, self._contacts = -math.inf, 0
         self._stop_at = self._proofs_end_at = math.inf
 
     async def on_tick(self, counter: int) -> bool:
-        if self._on_first_visit is not None and self._proofs.last_at > -math.inf:
-            await in_thread(self._on_first_visit)
-            self._on_first_visit = None
+        # Any connection counts, because another user's flood can hold up a browser's request.
+        is_contacted = self.server_state.connections or self.server_state.total_requests > self._contacts
+        if is_contacted and time.monotonic() > self._contact_at + 1:
+            self._contact_at, self._contacts = time.monotonic(), self.server_state.total_requests
+            await in_thread(self._on_contact)
         if self._is_stopped.is_set():
             if self._proofs_end_at == math.inf:  # Anyone can keep a request running until the app aborts it.
                 self._proofs_end_at = time.monotonic() + 2 * _CONFIRMATION_SECONDS

@@ -337,7 +337,7 @@ async def inbox(session: Session, in_browser: bool, endpoint: str | None) -> Non
 
 
 async def _open_in_browser(session: Session, url: str, **details: str) -> None:
-    is_open = await open_link(url, keep_port=session.settings.keep_port)
+    is_open = await open_link(url, session.settings)
     if session.output.as_json:
         session.output.print_json({**details, "url": url, "is_open": is_open})
     elif not is_open:
