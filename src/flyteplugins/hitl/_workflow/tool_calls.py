@@ -25,7 +25,7 @@ from .._forms.tool_arguments import Parameters, is_edited, strings_in, to_stable
 from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
-from .._text import clean_line, invisible_characters, protect_flyte_log
+from .._text import clean_line, invisible_characters, protect_flyte_log, truncate
 from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError, StoreUnavailable
 from .requests import create_event, validate_key
 from .runtime import current_runtime
@@ -42,6 +42,7 @@ _RERUN_WARNING = (
 )
 
 _MAX_REASON_CHARACTERS = 5000  # In an error message, which Flyte formats slowly.
+_MAX_NOTE_CHARACTERS = 100_000  # With all of a large edit, the result would be too long to record.
 
 _unused_starts: dict[str, str] = {}
 """The digest of the arguments for each start record whose write was interrupted, by its nonce.
@@ -258,7 +259,7 @@ class ToolCall:
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
         if self._changes and self._parameters.returns_text and isinstance(result, str):
-            changes = json.dumps(self._changes, ensure_ascii=False)
+            changes = truncate(json.dumps(self._changes, ensure_ascii=False), _MAX_NOTE_CHARACTERS)
             result += f"\n\nA person changed these arguments before the tool ran: {changes}"
         text = await in_daemon_thread(self._parameters.dump_result, result)
         problem = "It must match the tool's return type, and be JSON of up to 10 MB without secrets."
