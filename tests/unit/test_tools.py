@@ -77,6 +77,18 @@ def failing_rule(errors: list[Exception], *, needs_person: bool = True) -> Calla
     return when
 
 
+def test_the_note_about_a_very_large_edit_is_shortened() -> None:
+    @hitl.requires_approval
+    def count(lines: list[str]) -> str:
+        return str(len(lines))
+
+    with answers({"count": edited(lines=["a" * 50_000] * 10)}):
+        result = count(["a"])
+
+    assert result.startswith("10\n\nA person changed")
+    assert len(result) < 101_000
+
+
 def test_edits_are_validated_and_reported_to_the_model() -> None:
     bank = Bank(when=is_large)
     replies = in_turn(rejected(edited(amount=-1)), rejected(edited(amount=6000)), edited(amount="20.50"))
