@@ -21,7 +21,7 @@ from playwright.sync_api import Browser, expect
 from tests.promises.events import flyte_hitl
 from tests.support.browser import accepted, send
 from tests.support.pages import answer_form
-from tests.support.processes import LOOPBACK, accepts_connections, kill_port_keepers, port_keepers
+from tests.support.processes import LOOPBACK, accepts_connections, free_port, kill_port_keepers, port_keepers
 from tests.support.scripts import SCRIPTS, Link, RunningScript, running_script
 from tests.support.terminal import terminal_script
 
@@ -38,7 +38,7 @@ def _outside_of_ci(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def visit(link: Link) -> httpx.Response:
-    return httpx.get(link.url, timeout=60)
+    return httpx.get(link.url, headers={"Accept": "text/html"}, timeout=60)
 
 
 def visited(script: RunningScript, home: Path, keepers: int = 1) -> Link:
@@ -145,6 +145,36 @@ def test_a_run_does_not_take_back_a_port_that_is_now_reserved_for_another(tmp_pa
     with running_script(*first, home=tmp_path) as script:
         script.wait_for_success()
     assert port_of_another_script(tmp_path) != link.port
+
+
+def test_a_new_key_does_not_take_the_port_of_the_same_scripts_stopped_job(tmp_path: Path) -> None:
+    (job := tmp_path / "job.py").write_text(KEYED.read_text().replace('"hours-2026"', '__import__("sys").argv[1]'))
+    with running_script(job, "first", home=tmp_path) as script:
+        link = visited(script, tmp_path)
+
+    with running_script(job, "second", home=tmp_path) as script:
+        assert script.link().port != link.port
+
+
+def test_a_stored_answer_is_used_even_if_the_port_cannot_be_recorded(tmp_path: Path) -> None:
+    with running_script(KEYED, home=tmp_path) as script:
+        answer_form(script.link(), "7")
+        script.wait_for_success()
+    shutil.rmtree(tmp_path / ".flyte" / "hitl" / "endpoints")
+
+    with running_script(SCRIPTS / "on_a_full_disk.py", str(KEYED), home=tmp_path) as script:
+        script.wait_for_success()
+    assert script.lines[-1] == "answer 7"
+
+
+def test_a_debugger_does_not_attach_to_a_keeper(tmp_path: Path) -> None:
+    """It would pause the keeper, or kill it with the script."""
+    debugger = ["-m", "debugpy", "--listen", f"{LOOPBACK}:{free_port()}"]
+    with running_script(KEYED, home=tmp_path, launcher=debugger) as script:
+        link = visited(script, tmp_path)
+
+    assert b"pydevd" not in Path("/proc", str(port_keepers(tmp_path)[0]), "cmdline").read_bytes()
+    assert ENDED in visit(link).text
 
 
 def test_a_key_finds_its_port_from_another_script(tmp_path: Path) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from pathlib import Path
 
 import httpx
@@ -41,9 +40,8 @@ def test_ten_questions_of_a_script_are_answered_in_one_tab_by_keyboard(
     with terminal_script(SCRIPTS / "ten_questions.py", home=tmp_path / "home") as script:
         start = address(script)
         inbox = httpx.get(start, timeout=60).headers["location"]
-        # The address in the list of processes works only once. Until its keeper takes over, it doesn't reply.
-        with suppress(httpx.TransportError):
-            assert "has ended" in httpx.get(start, timeout=60).text
+        with pytest.raises(httpx.TransportError):  # The address in the list of processes works only once.
+            httpx.get(start, timeout=60)
         with watched_page(browser, inbox) as watched:
             page = watched.page
             page.goto(inbox)

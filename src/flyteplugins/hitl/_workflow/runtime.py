@@ -296,7 +296,7 @@ class ProcessRuntime(Runtime):
         self._ended_runs = EndedRuns(self.service)
         self._process = os.getpid()
         self._inboxes: set[str] = set()
-        self._recorded: set[str] = set()
+        self._recorded: defaultdict[str, Once[None]] = defaultdict(Once)
         atexit.register(self._end)
         if sys.version_info < (3, 13) and parent_process() is not None and get_start_method() != "spawn":
             # These workers skip `atexit`. They run finalizers, and then wait for their threads.
@@ -419,9 +419,16 @@ class ProcessRuntime(Runtime):
             logger.warning("This question is already answered, so the workflow continues without an app. %s", error)
             last = await last_endpoint(self.service.store, self._settings.endpoint or app_name(self._url))
             return self._settings.public_address or last or ""
-        if self._app is not None and origin.run == context.SCRIPT:
-            for path in filter(None, (_key_endpoint_path(origin), _program_endpoint_path())):
-                await self._record_port(self._app, path)
+        if self._app is not None:
+            of_key = (_key_endpoint_path(origin), _program_endpoint_path()) if origin.run == context.SCRIPT else ()
+            try:
+                for path in filter(None, (endpoint_path(origin.run), *of_key)):
+                    with self._lock:
+                        recording = self._recorded[path]
+                    await recording.get(partial(self._record_port, self._app, path))
+            except StoreUnavailable:
+                if not await is_answered():  # Reading an answer works on a full disk, too.
+                    raise
         return address
 
     async def _find_endpoint(self, origin: Origin) -> str:
@@ -468,7 +475,6 @@ class ProcessRuntime(Runtime):
 
     async def _embedded_endpoint(self, origin: Origin) -> str:
         app = self._app or await in_thread(self._embedded_app, await self._earlier_endpoint(origin))
-        await self._record_port(app, endpoint_path(origin.run))
         return app.endpoint
 
     async def _earlier_endpoint(self, origin: Origin) -> Endpoint | None:
@@ -477,6 +483,8 @@ class ProcessRuntime(Runtime):
         own = _key_endpoint_path(origin) if origin.run == context.SCRIPT else endpoint_path(origin.run)
         if recorded := await store.read(own, Endpoint):
             return recorded
+        if origin.run == context.SCRIPT:
+            return None  # A new key is probably another job, and must not take the port of a stopped one.
         # The first question picks the port. The next one may have a key, and a link from an earlier process.
         if (path := _program_endpoint_path()) and (recorded := await store.read(path, Endpoint)):
             keyed = InboxFilter(scope=Origin(run=context.SCRIPT, action=context.SCRIPT).run_id())
@@ -496,11 +504,9 @@ class ProcessRuntime(Runtime):
             return self._app
 
     async def _record_port(self, app: EmbeddedApp, path: str) -> None:
-        if path not in self._recorded:
-            recorded = await self.service.store.read(path, Endpoint)
-            if recorded is None or (recorded.port, recorded.owner) != (app.port, app.owner):
-                await self.service.store.overwrite(path, Endpoint(nonce=new_nonce(), port=app.port, owner=app.owner))
-            self._recorded.add(path)
+        recorded = await self.service.store.read(path, Endpoint)
+        if recorded is None or (recorded.port, recorded.owner) != (app.port, app.owner):
+            await self.service.store.overwrite(path, Endpoint(nonce=new_nonce(), port=app.port, owner=app.owner))
 
     # Exiting
 

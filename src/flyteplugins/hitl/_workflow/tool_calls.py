@@ -79,6 +79,7 @@ class ToolCall:
         self.result: Any = None
         self._tool = tool
         self._may_have_run = False
+        self._has_logged_failure = False
         self._was_asked = False
         self._label = "key"  # All `key=` functions can share one label, because a restart never skips them.
         self._changes: dict[str, Any] = {}
@@ -426,7 +427,11 @@ class ToolCall:
             fields = ((each.field.replace(f"{ROOT}.", f"{ROOT}.arguments.", 1), each.reason) for each in error.errors)
             raise InvalidAnswer(*(FieldError(field=field, reason=reason) for field, reason in fields)) from None
         except Exception:  # Otherwise, each retry would fail on the same answer, or ask again.
-            logger.exception("The `when=` function of “%s” failed while it checked an approval.", self._tool.name)
+            if (
+                not self._has_logged_failure
+            ):  # The error may quote an edit, so anyone with the link could flood the log.
+                self._has_logged_failure = True
+                logger.exception("The `when=` function of “%s” failed while it checked an approval.", self._tool.name)
             raise Invalid("The workflow couldn't check this call. Correct it, try again, or decline it.") from None
 
     async def _changes_key(self, key: Callable[..., object], edits: Mapping[str, Any]) -> bool:

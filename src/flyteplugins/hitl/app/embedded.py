@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import os
 import secrets
 import signal
@@ -28,8 +29,9 @@ import starlette.requests  # noqa: F401
 
 from .._core.concurrency import background, in_daemon_thread, in_thread, wait_for_event
 from .._core.settings import Settings
+from .._core.types import Channel
 from .._events.service import Service
-from .._storage.records import Request
+from .._storage.records import Request, Response
 from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of, take_port
 
 logger = logging.getLogger("flyteplugins.hitl")
@@ -57,7 +59,9 @@ class EmbeddedApp:
         self.owner = owner
         self._connections: set[Any] = set()
         self._restartable: set[str] = set()
-        service.outcome_listeners.append(lambda response: self._restartable.discard(response.request_id))
+        self._reviews: set[str] = set()
+        self._has_reserved = False
+        service.outcome_listeners.append(self._on_closed)
         self._redirects: list[Future[bool]] = []
         if hasattr(os, "register_at_fork"):
             # Otherwise, a worker that outlives this process would keep them open, and so block the port.
@@ -82,8 +86,16 @@ class EmbeddedApp:
     def reserve_port_for(self, request: Request) -> None:
         """Keeps the port for a restart of this run, for as long as a question is open."""
         self._restartable.add(request.request_id)
-        latest = time.time() + _MAX_RESERVED_SECONDS
-        self._port.reserve(min(request.deadline.timestamp(), latest) if request.deadline else latest)
+        self._has_reserved = True
+        if request.question.review is not None:
+            self._reviews.add(request.request_id)
+        left = (request.deadline - self._service.clock.now()).total_seconds() if request.deadline else math.inf
+        self._port.reserve(time.time() + min(left, _MAX_RESERVED_SECONDS))  # The store's clock may differ.
+
+    def _on_closed(self, response: Response) -> None:
+        # If its run has ended, the next one continues a review, and decisions may be waiting in the browser.
+        if response.channel is not Channel.RUN_ENDED or response.request_id not in self._reviews:
+            self._restartable.discard(response.request_id)
 
     def open_browser(self, inbox_key: str) -> None:
         """Opens an inbox in the browser if a person started this process on a machine with a screen."""
@@ -98,7 +110,7 @@ class EmbeddedApp:
         self._is_stopped.set()
         if self._thread.ident is not None:
             self._thread.join(_JOIN_SECONDS)
-        if not self._restartable:
+        if self._has_reserved and not self._restartable:  # A restart may have failed before it got to its question.
             self._port.release()
         self._port.close()
         for each in self._redirects:

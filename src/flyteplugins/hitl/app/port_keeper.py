@@ -38,6 +38,7 @@ FOREVER = 2**31 - 1
 _IDLE_SECONDS = 30 * 24 * 3600.0
 _CHECK_SECONDS = 10.0  # How soon a keeper notices that its file was deleted.
 _REPLY_SECONDS = 2.0  # How long a script waits for a keeper.
+_START_SECONDS = 30.0
 _MAX_SOCKETS = 16
 _MAX_CLIENTS = 32  # Well below any limit of open files.
 
@@ -99,20 +100,28 @@ def borrow(port: int) -> list[socket.socket]:
     return []
 
 
-def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.socket | None:
-    """Starts a keeper for a listener and the other sockets on its port. Returns the lease, or `None` if that fails."""
+def keep(listener: socket.socket, others: Iterable[socket.socket], owner: str, until: float) -> socket.socket | None:
+    """Starts a keeper for a listener and the other sockets on its port, and reserves it. See `reserve`.
+
+    Returns:
+        The lease, or `None` if the keeper couldn't start.
+    """
     try:
         lease, keepers_end = socket.socketpair()
         with lease, keepers_end, _private_folder(create=True) as folder, socket.socket(socket.AF_UNIX) as control:
-            name = f"{_machine()}-{listener.getsockname()[1]}"
+            port = listener.getsockname()[1]
+            name = f"{_machine()}-{port}"
             new = folder / f"new-{name}"  # Until it listens, `borrow` would take it for a leftover.
             new.unlink(missing_ok=True)
             control.bind(str(new))
             control.listen()
             new.replace(folder / name)
+            reserve(port, owner, until)  # First, because the script may be killed at any time.
             descriptors = [each.fileno() for each in (control, keepers_end, listener, *others)]
+            command = [sys.executable, "-I", "-S", __file__, str(folder.resolve() / name), *map(str, descriptors)]
             subprocess.run(  # noqa: S603
-                [sys.executable, "-I", "-S", __file__, str(folder.resolve() / name), *map(str, descriptors)],
+                # Debuggers attach to each Python process that a script starts directly, and pause or kill it.
+                ["/bin/sh", "-c", 'exec "$@"', "sh", *command],
                 pass_fds=descriptors,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
@@ -122,9 +131,10 @@ def keep(listener: socket.socket, others: Iterable[socket.socket]) -> socket.soc
                 env={key: value for key, value in os.environ.items() if key == "LD_LIBRARY_PATH"},
                 start_new_session=True,
                 check=True,
+                timeout=_START_SECONDS,
             )
             return lease.dup()
-    except (OSError, subprocess.CalledProcessError) as error:
+    except (OSError, subprocess.SubprocessError) as error:
         logger.debug("Once this process has ended, another user can take its port: %s", error)
         return None
 
@@ -187,8 +197,8 @@ def _serve_until_needed(path: Path, control: socket.socket, listener: socket.soc
             for client in ready.intersection(clients):
                 clients.remove(client)
                 with client, suppress(OSError):
-                    client.recv(65536)
-                    client.send(_ENDED)
+                    if b"text/html" in client.recv(65536):  # For programs, the app is simply unreachable.
+                        client.send(_ENDED)
             if listener in ready:
                 if len(clients) == _MAX_CLIENTS:
                     clients.pop(0).close()

@@ -64,10 +64,11 @@ class Port:
     def keep(self) -> None:
         """Keeps the port after this process has ended. If that fails, the next call tries again."""
         with _keeper_lock:
-            if self._needs_keeper and (lease := port_keeper.keep(self.listener, self._others)):
+            if not self._needs_keeper:
+                return
+            if lease := port_keeper.keep(self.listener, self._others, self._owner, self._reserved_until):
                 self._needs_keeper = False
                 self._others.append(lease)
-                port_keeper.reserve(self.number, self._owner, self._reserved_until)
 
     def reserve(self, until: float) -> None:
         """Keeps unrelated scripts from borrowing the port until a Unix time, even if this process is killed."""
