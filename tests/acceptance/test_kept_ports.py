@@ -155,6 +155,13 @@ def test_a_new_key_does_not_take_the_port_of_the_same_scripts_stopped_job(tmp_pa
     with running_script(job, "second", home=tmp_path) as script:
         assert script.link().port != link.port
 
+    with running_script(job, "first", home=tmp_path) as first, running_script(job, "second", home=tmp_path) as second:
+        links = first.link(), second.link()
+        for each in links:
+            assert (
+                flyte_hitl("link", each.request_id, store=str(tmp_path / ".flyte" / "hitl")).output.strip() == each.url
+            )
+
 
 def test_a_stored_answer_is_used_even_if_the_port_cannot_be_recorded(tmp_path: Path) -> None:
     with running_script(KEYED, home=tmp_path) as script:

@@ -518,7 +518,7 @@ class Endpoint(Record):
     """The port on which a run's app was last reached on this machine, so that a restart can use it again.
 
     Attributes:
-        owner: A random name for which the port may be reserved.
+        owner: A random ID that identifies the port's reservation.
     """
 
     port: int = Field(ge=1, le=65535)

@@ -420,9 +420,9 @@ class ProcessRuntime(Runtime):
             last = await last_endpoint(self.service.store, self._settings.endpoint or app_name(self._url))
             return self._settings.public_address or last or ""
         if self._app is not None:
-            of_key = (_key_endpoint_path(origin), _program_endpoint_path()) if origin.run == context.SCRIPT else ()
+            program = _program_endpoint_path() if origin.run == context.SCRIPT else None
             try:
-                for path in filter(None, (endpoint_path(origin.run), *of_key)):
+                for path in filter(None, (*endpoint_paths(origin), program)):
                     with self._lock:
                         recording = self._recorded[path]
                     await recording.get(partial(self._record_port, self._app, path))
@@ -480,8 +480,7 @@ class ProcessRuntime(Runtime):
     async def _earlier_endpoint(self, origin: Origin) -> Endpoint | None:
         """Where an earlier process showed this run, or this key."""
         store = self.service.store
-        own = _key_endpoint_path(origin) if origin.run == context.SCRIPT else endpoint_path(origin.run)
-        if recorded := await store.read(own, Endpoint):
+        if recorded := await store.read(endpoint_paths(origin)[0], Endpoint):
             return recorded
         if origin.run == context.SCRIPT:
             return None  # A new key is probably another job, and must not take the port of a stopped one.
@@ -491,6 +490,7 @@ class ProcessRuntime(Runtime):
             async with contextlib.aclosing(open_ids(self.service, keyed)) as request_ids:
                 if await anext(request_ids, None):  # Otherwise, avoid the port. Another user may have had it since.
                     return recorded
+            await store.require_up()  # A gateway's maintenance page looks like an empty listing.
         return None
 
     def _embedded_app(self, earlier: Endpoint | None) -> EmbeddedApp:
@@ -552,19 +552,20 @@ def _checked_endpoint_path(app: str) -> str:
     return f"endpoints/checked-{hashlib.sha256(app.encode()).hexdigest()[:26]}.json"
 
 
-def endpoint_path(run: str) -> str:
-    """The path of the record with the port of a run's app."""
-    return f"endpoints/{hashlib.sha256(run.encode()).hexdigest()[:26]}.json"
+def endpoint_paths(origin: Origin) -> list[str]:
+    """The paths of the records with the port of a question's app, the most specific first."""
+    # The keys of all scripts share one run, so each key also has its own record.
+    keys = [f"{context.SCRIPT} key {origin.action}"] if origin.run == context.SCRIPT else []
+    return [_endpoint_path(name) for name in (*keys, origin.run)]
 
 
-def _key_endpoint_path(origin: Origin) -> str:
-    """All keys of scripts have the same run, but one script must not take the port of another."""
-    return endpoint_path(f"{context.SCRIPT} key {origin.action}")
+def _endpoint_path(name: str) -> str:
+    return f"endpoints/{hashlib.sha256(name.encode()).hexdigest()[:26]}.json"
 
 
 def _program_endpoint_path() -> str | None:
     file = getattr(sys.modules.get("__main__"), "__file__", None)
-    return endpoint_path(f"{context.SCRIPT} file {os.path.normpath(file)!a}") if file else None
+    return _endpoint_path(f"{context.SCRIPT} file {os.path.normpath(file)!a}") if file else None
 
 
 _runtimes: dict[tuple[int, str, Settings], Runtime] = {}

@@ -427,9 +427,8 @@ class ToolCall:
             fields = ((each.field.replace(f"{ROOT}.", f"{ROOT}.arguments.", 1), each.reason) for each in error.errors)
             raise InvalidAnswer(*(FieldError(field=field, reason=reason) for field, reason in fields)) from None
         except Exception:  # Otherwise, each retry would fail on the same answer, or ask again.
-            if (
-                not self._has_logged_failure
-            ):  # The error may quote an edit, so anyone with the link could flood the log.
+            # Only once, because the error may quote an edit. Anyone with the link could flood the log.
+            if not self._has_logged_failure:
                 self._has_logged_failure = True
                 logger.exception("The `when=` function of “%s” failed while it checked an approval.", self._tool.name)
             raise Invalid("The workflow couldn't check this call. Correct it, try again, or decline it.") from None

@@ -93,7 +93,7 @@ class EmbeddedApp:
         self._port.reserve(time.time() + min(left, _MAX_RESERVED_SECONDS))  # The store's clock may differ.
 
     def _on_closed(self, response: Response) -> None:
-        # If its run has ended, the next one continues a review, and decisions may be waiting in the browser.
+        # The next run continues a review whose run has ended, and decisions may be waiting in the browser.
         if response.channel is not Channel.RUN_ENDED or response.request_id not in self._reviews:
             self._restartable.discard(response.request_id)
 
@@ -110,7 +110,8 @@ class EmbeddedApp:
         self._is_stopped.set()
         if self._thread.ident is not None:
             self._thread.join(_JOIN_SECONDS)
-        if self._has_reserved and not self._restartable:  # A restart may have failed before it got to its question.
+        # Keep the reservation if a restart has failed before it got to its question.
+        if self._has_reserved and not self._restartable:
             self._port.release()
         self._port.close()
         for each in self._redirects:

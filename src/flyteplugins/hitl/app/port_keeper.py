@@ -58,19 +58,23 @@ If its question is still open, run the script again, and open the link that it p
 
 
 def kept_ports() -> dict[int, str | None]:
-    """The ports that have or had a keeper, each with the owner of its reservation, if there is one."""
-    owners: dict[int, str | None] = {}
+    """The ports that have or had a keeper, each with the owner of its reservation, if there is one.
+
+    The oldest comes first, so that scripts usually get the same port.
+    """
+    started: dict[int, float] = {}
+    owners: dict[int, str] = {}
     with suppress(OSError), _private_folder(create=False) as folder:
-        for file in sorted(folder.glob(f"{_machine()}-*")):  # A reservation comes after its socket.
+        for file in folder.glob(f"{_machine()}-*"):
             with suppress(OSError, ValueError):
-                _, port, *owner = file.name.split("-")
+                (_, port, *owner), modified = file.name.split("-"), file.stat().st_mtime
                 if not owner:
-                    owners[int(port)] = None
-                elif file.stat().st_mtime > time.time():
+                    started[int(port)] = modified
+                elif modified > time.time():
                     owners[int(port)] = owner[0]
                 else:
                     file.unlink()
-    return owners
+    return {port: owners.get(port) for port in (*sorted(started, key=started.__getitem__), *owners)}
 
 
 def reserve(port: int, owner: str, until: float) -> None:

@@ -35,7 +35,7 @@ from .._forms.form import Form
 from .._storage.records import Delivery, Endpoint, Request, Response, path_by_origin, status_of
 from .._storage.store import Store
 from .._text import clean, clean_line, quoted
-from .._workflow.runtime import endpoint_path, last_endpoint
+from .._workflow.runtime import endpoint_paths, last_endpoint
 from .._workflow.terminal import format_call, short_answer, why_not_shown
 from ..app.embedded import open_link
 from ..errors import HitlError, InvalidParameter, RequestNotFound, StoreUnavailable
@@ -328,7 +328,7 @@ async def inbox(session: Session, in_browser: bool, endpoint: str | None) -> Non
     Anyone with the link can answer all of them.
     """
     requests = (await open_requests(session.service, _MAX_MATCHES)).requests
-    address = await _app_address(session, [each.origin.run for each in requests], endpoint)
+    address = await _app_address(session, requests, endpoint)
     url = f"{address}/?" + urlencode({"inbox": (await session.service.links()).inbox_key(ALL_RUNS)})
     if in_browser:
         await _open_in_browser(session, url)
@@ -347,16 +347,16 @@ async def _open_in_browser(session: Session, url: str, **details: str) -> None:
 
 async def _form_url(session: Session, request: Request, endpoint: str | None) -> str:
     links = await session.service.links()
-    address = await _app_address(session, [request.origin.run], endpoint)
+    address = await _app_address(session, [request], endpoint)
     return FormLink(request=request, endpoint=address, token=links.token(request.request_id)).form_url
 
 
-async def _app_address(session: Session, runs: Sequence[str], endpoint: str | None) -> str:
+async def _app_address(session: Session, requests: Sequence[Request], endpoint: str | None) -> str:
     """Finds an app that shows the questions of the store: the configured one, a script's or the cluster's."""
     address = endpoint or session.settings.public_address or session.settings.endpoint
     links = await session.service.links()
-    for run in dict.fromkeys(runs):
-        address = address or await script_app(session.service.store, endpoint_path(run), links)
+    for path in dict.fromkeys(path for each in requests for path in endpoint_paths(each.origin)):
+        address = address or await script_app(session.service.store, path, links)
     address = address or await last_endpoint(session.service.store, app_name(session.service.store.url))
     if address is None:
         raise HitlError(
