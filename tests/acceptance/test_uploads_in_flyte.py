@@ -12,6 +12,7 @@ import pytest
 from flyte.io import File
 
 from tests.support.files import sample_bytes, upload_file
+from tests.support.processes import peak_memory
 from tests.support.scripts import SCRIPTS, running_script
 from tests.support.sites import Site, running_site
 from tests.support.stores import RunningStore
@@ -60,12 +61,6 @@ def site(local_store: str, tmp_path: Path) -> Iterator[Site]:
         yield running
 
 
-def most_memory(pid: int) -> int:
-    """Returns the peak memory usage of a process, in bytes."""
-    (line,) = [each for each in Path(f"/proc/{pid}/status").read_text().splitlines() if each.startswith("VmHWM")]
-    return int(line.split()[1]) * 1024
-
-
 def large() -> Iterator[bytes]:
     block = sample_bytes(1_000_000)
     for _ in range(LARGE_BYTES // len(block)):
@@ -81,7 +76,7 @@ def test_large_uploads_use_little_memory(way: str, site: Site, tmp_path: Path) -
     query: dict[str, Any] = {"token": link.token, "request_id": link.request_id}
     # The first request imports modules.
     httpx.post(f"{site.url}/upload/{link.request_id}", params=query, content=b"x").raise_for_status()
-    before = most_memory(site.pid)
+    before = peak_memory(site.pid)
     if way == "raw":
         reply = upload_file(site, link, large())
         assert reply.json()["sha256"] == expected.hexdigest()
@@ -102,4 +97,4 @@ def test_large_uploads_use_little_memory(way: str, site: Site, tmp_path: Path) -
         assert outcome is not None
         assert isinstance(outcome.value, dict)
         assert outcome.value["sha256"] == expected.hexdigest()
-    assert most_memory(site.pid) - before < MEMORY_BYTES
+    assert peak_memory(site.pid) - before < MEMORY_BYTES

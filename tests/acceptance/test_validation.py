@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import httpx
 import pytest
 
 from tests.support.pages import get_status, open_form
+from tests.support.processes import peak_memory
 from tests.support.scripts import SCRIPTS, Link, running_script
 
 pytestmark = pytest.mark.slow
@@ -57,6 +59,19 @@ def test_a_restarted_script_validates_a_saved_answer(tmp_path: Path) -> None:
         assert script.link() == link
         script.wait_for_success()
     assert script.lines[-1] == "answer 12"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Reads /proc.")
+def test_rejected_answers_do_not_pile_up_in_memory(tmp_path: Path) -> None:
+    """Otherwise, anyone with the link could make the task run out of memory."""
+    with running_script(SCRIPTS / "rejects_lists.py", home=tmp_path) as script:
+        link = script.link()
+        call = {"request_id": link.request_id, "token": link.token, "value": ["😀" + "a" * 80_000] * 50}
+        for _ in range(8):
+            assert httpx.post(f"{link.endpoint}/submit/json", json=call, timeout=60).status_code == 202
+            assert becomes(link, "rejected")
+
+        assert peak_memory(script.pid) < 310 * 1024 * 1024
 
 
 def test_validators_of_pydantic_models(tmp_path: Path) -> None:

@@ -148,6 +148,12 @@ def server_process(
         process.stop()
 
 
+def peak_memory(pid: int) -> int:
+    """Returns the peak memory usage of a process, in bytes."""
+    (line,) = [each for each in Path(f"/proc/{pid}/status").read_text().splitlines() if each.startswith("VmHWM")]
+    return int(line.split()[1]) * 1024
+
+
 def port_keepers(folder: Path) -> list[int]:
     """Returns the processes that keep the ports of scripts whose home is in a folder."""
     found = []

@@ -135,19 +135,25 @@ async def in_daemon_thread(work: Callable[..., T], *arguments: Any) -> T:
     context = contextvars.copy_context()
 
     def run() -> None:
+        nonlocal future
         try:
             result = context.run(work, *arguments)
         except BaseException as error:
             future.set_exception(_for_future(work, error))
         else:
             future.set_result(result)
+        finally:
+            del future  # See `in_thread`.
 
     waiting = asyncio.wrap_future(future)
     try:
         threading.Thread(target=run, name="flyteplugins-hitl-work", daemon=True).start()
     except RuntimeError:
         run()  # A script that is exiting can't start threads, but still has to close its requests.
-    return await waiting
+    try:
+        return await waiting
+    finally:
+        del waiting  # See `in_thread`.
 
 
 def _for_future(work: Callable[..., object], error: BaseException) -> BaseException:

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from .._core.concurrency import BackgroundLoop, Slots, background, ignore_error, jitter, store_loop, wait_for_event
+from .._core.memory import MemoryGrowth
 from .._core.settings import Settings
 from .._storage.records import Request, Response, origin_part
 from ..errors import FieldError, HitlError, StoreUnavailable
@@ -127,6 +128,7 @@ class Waiter:
         self._polling_process = 0
         self._doorbells: dict[str, bytes | None] = {}  # The last value of each task's doorbell.
         self._last_full_poll = 0.0
+        self._growth = MemoryGrowth()
         service.outcome_listeners.append(self._end)
         service.answer_listeners.append(self._ring)
 
@@ -212,6 +214,7 @@ class Waiter:
                 if verdict.accepted:
                     return  # `Service.settle` writes the outcome.
                 number += 1
+                self._growth.check()  # Anyone with the link can send one large answer after another.
         finally:
             self._waits.discard(news)
             wait.wake()

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import gc
 import logging
 import math
-import mmap
 import secrets
 import signal
 import socket
@@ -20,7 +18,6 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import uvicorn
@@ -32,6 +29,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
 from .._core.concurrency import in_thread, run_sync
+from .._core.memory import MemoryGrowth, tune_allocator
 from .._core.settings import Settings
 from .._events.service import Service
 from .._flyte.runs import EndedRuns
@@ -63,10 +61,6 @@ _UNSENT_BYTES = 128 * 1024
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
-
-_GARBAGE_BYTES = 32 * 1024 * 1024
-_LARGE_BLOCK_BYTES = 1024 * 1024
-_M_MMAP_THRESHOLD, _M_ARENA_MAX = -3, -8  # From glibc's `malloc.h`.
 
 
 class Connection(HttpToolsProtocol):
@@ -241,8 +235,8 @@ class _Server(uvicorn.Server):
             backlog=max_connections() // 16,
         )
         super().__init__(config)
-        self._memory, self._replies = _memory_bytes(), 0  # At the last tick.
-        self._growth = 0  # Memory growth during requests since the last garbage collection.
+        self._growth = MemoryGrowth()  # Jinja leaves the values of a page in reference cycles.
+        self._replies = 0  # At the last tick.
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
         thread = threading.get_ident()
@@ -273,15 +267,11 @@ class _Server(uvicorn.Server):
             silent = [each for each in ours if each.is_waiting() and each.owner() is None]
             for each in sorted(silent, key=lambda each: each.active_at)[:excess]:
                 each.transport.abort()
-        memory, replies = _memory_bytes(), self.server_state.total_requests
         # Without requests, it's the script around the app that needs more memory.
-        if self.server_state.tasks or replies > self._replies or memory < self._memory:
-            self._growth = max(0, self._growth + memory - self._memory)
-        # Jinja leaves the values of a page in reference cycles. Python collects those by their number, not their size.
-        if self._growth > _GARBAGE_BYTES:
-            gc.collect()
-            memory, self._growth = _memory_bytes(), 0
-        self._memory, self._replies = memory, replies
+        self._growth.check(
+            is_from_clients=bool(self.server_state.tasks) or self.server_state.total_requests > self._replies
+        )
+        self._replies = self.server_state.total_requests
         return await super().on_tick(counter)
 
 
@@ -300,10 +290,7 @@ class _StandaloneServer(_Server):
         await super().shutdown(sockets)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "mallopt"):
-            # Otherwise, glibc keeps freed blocks for each thread, which doubles the app's memory.
-            libc.mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
-            libc.mallopt(_M_ARENA_MAX, 1)
+        tune_allocator()  # This halves the app's memory.
         threading.stack_size(4 * 1024 * 1024)  # Half the default. Python 3.13 needs 3 MB for deeply nested JSON.
         # After each system call, the event loop waits this long for a busy thread. The default is 5 ms.
         sys.setswitchinterval(0.0005)
@@ -322,14 +309,6 @@ class _StandaloneServer(_Server):
             logger.error("%s The app keeps running and tries again with each request.", error)
         else:
             logger.info("The app shows the questions in %s.", service.store.url)
-
-
-def _memory_bytes() -> int:
-    """The memory that this process uses, or 0 on systems other than Linux."""
-    try:
-        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
-    except OSError:
-        return 0
 
 
 class EmbeddedServer(_Server):

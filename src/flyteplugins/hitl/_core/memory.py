@@ -1,0 +1,54 @@
+"""Keeps large answers from making a process grow.
+
+Freed answers can stay in memory for two reasons. Python collects reference cycles by their number, not their size. And
+glibc keeps the blocks that each thread has freed.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import mmap
+import sys
+from pathlib import Path
+
+_GARBAGE_BYTES = 32 * 1024 * 1024
+_LARGE_BLOCK_BYTES = 1024 * 1024
+_M_MMAP_THRESHOLD, _M_ARENA_MAX = -3, -8  # From glibc's `malloc.h`.
+
+
+class MemoryGrowth:
+    """Frees unused memory whenever work for clients has made the process grow by 32 MiB. Only works on Linux."""
+
+    def __init__(self) -> None:
+        self._memory = _memory_bytes()
+        self._growth = 0
+
+    def check(self, *, is_from_clients: bool = True) -> None:
+        """Measures the growth since the last call. It only counts if clients may have caused it."""
+        memory = _memory_bytes()
+        if is_from_clients or memory < self._memory:
+            self._growth = max(0, self._growth + memory - self._memory)
+        if self._growth > _GARBAGE_BYTES:
+            gc.collect()
+            _call_glibc("malloc_trim", 0)
+            memory, self._growth = _memory_bytes(), 0
+        self._memory = memory
+
+
+def tune_allocator() -> None:
+    """Makes glibc return large blocks right away. This would slow down some programs, so only do it in our own."""
+    _call_glibc("mallopt", _M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
+    _call_glibc("mallopt", _M_ARENA_MAX, 1)
+
+
+def _call_glibc(name: str, *arguments: int) -> None:
+    if sys.platform == "linux" and (function := getattr(ctypes.CDLL(None), name, None)):
+        function(*arguments)
+
+
+def _memory_bytes() -> int:
+    try:
+        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
+    except OSError:
+        return 0
