@@ -79,13 +79,14 @@ def failing_rule(errors: list[Exception], *, needs_person: bool = True) -> Calla
 
 def test_the_note_about_a_very_large_edit_is_shortened() -> None:
     @hitl.requires_approval
-    def count(lines: list[str]) -> str:
+    def count(lines: list[str], to: str) -> str:
         return str(len(lines))
 
-    with answers({"count": edited(lines=["a" * 50_000] * 10)}):
-        result = count(["a"])
+    with answers({"count": edited(lines=["a" * 50_000] * 10, to="eve")}):
+        result = count(["a"], "bob")
 
     assert result.startswith("10\n\nA person changed")
+    assert result.endswith(', "to": "eve"}')
     assert len(result) < 101_000
 
 
