@@ -265,6 +265,14 @@ def test_any_connection_starts_a_keeper_as_soon_as_that_is_possible(tmp_path: Pa
         script.wait_for(lambda: port_keepers(tmp_path), "a keeper")
 
 
+def test_a_connection_starts_a_keeper_while_the_app_is_still_loading(tmp_path: Path) -> None:
+    with running_script(SCRIPTS / "never_loads_its_app.py", home=tmp_path) as script:
+        socket.create_connection((LOOPBACK, port := script.link().port)).close()
+        script.wait_for(lambda: port_keepers(tmp_path), "a keeper")
+
+    assert not can_take(port)
+
+
 def test_a_script_that_nobody_connects_to_starts_no_keeper(tmp_path: Path) -> None:
     with running_script(KEYED, home=tmp_path) as script:
         flyte_hitl("answer", script.link().request_id, "7", store=str(tmp_path / ".flyte" / "hitl"))

@@ -127,8 +127,8 @@ class EmbeddedApp:
     def _run(self) -> None:
         if _has_terminal():  # Otherwise, wait until someone connects, so that batch jobs start no keeper.
             self._port.keep()
-
-        from .server import EmbeddedServer
+        with self._port.keeping_on_contact():  # The script may be killed before the server has seen the connection.
+            from .server import EmbeddedServer
 
         if hasattr(signal, "SIGPIPE"):
             # If the script has restored the default handler, a client could kill it by hanging up.

@@ -5,13 +5,14 @@ from __future__ import annotations
 import errno
 import os
 import secrets
+import selectors
 import socket
 import struct
 import sys
 import threading
 import weakref
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 from ..errors import AppUnavailable
@@ -70,6 +71,27 @@ class Port:
                 self._needs_keeper = False
                 self._others.append(lease)
 
+    @contextmanager
+    def keeping_on_contact(self) -> Iterator[None]:
+        """Calls `keep` if someone connects while the block runs."""
+        is_over = threading.Event()
+
+        def watch() -> None:
+            with suppress(OSError, ValueError), selectors.PollSelector() as selector:  # The port may be closed.
+                selector.register(self.listener, selectors.EVENT_READ)
+                while not is_over.is_set():
+                    if selector.select(0.1):
+                        self.keep()
+                        return
+
+        if self._needs_keeper and sys.platform == "linux":
+            with suppress(RuntimeError):  # A script that is exiting can't start threads.
+                threading.Thread(target=watch, name="flyteplugins-hitl-port", daemon=True).start()
+        try:
+            yield
+        finally:
+            is_over.set()
+
     def reserve(self, until: float) -> None:
         """Keeps unrelated scripts from borrowing the port until a Unix time, even if this process is killed."""
         with _keeper_lock:
@@ -82,8 +104,10 @@ class Port:
         port_keeper.reserve(self.number, self._owner, 0)
 
     def close(self) -> None:
-        for each in (self.listener, *self._others):
-            each.close()
+        with _keeper_lock:  # A keeper may be starting.
+            self._needs_keeper = False
+            for each in (self.listener, *self._others):
+                each.close()
 
 
 _ports: weakref.WeakSet[Port] = weakref.WeakSet()
