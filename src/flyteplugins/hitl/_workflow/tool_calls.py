@@ -260,10 +260,10 @@ class ToolCall:
     async def finish(self, result: Any) -> Any:
         """Records the tool's result, and returns what the caller gets."""
         if self._changes and self._parameters.returns_text and isinstance(result, str):
-            share = _MAX_NOTE_CHARACTERS // len(self._changes)  # A long value must not hide the other changes.
-            pairs = (json.dumps({name: value}, ensure_ascii=False)[1:-1] for name, value in self._changes.items())
-            changes = ", ".join(truncate(each, share) for each in pairs)
-            result += f"\n\nA person changed these arguments before the tool ran: {{{changes}}}"
+            pairs = [json.dumps({name: value}, ensure_ascii=False)[1:-1] for name, value in self._changes.items()]
+            if sum(map(len, pairs)) > _MAX_NOTE_CHARACTERS:  # Shorten each one, so that none hides the others.
+                pairs = [truncate(each, _MAX_NOTE_CHARACTERS // len(pairs)) for each in pairs]
+            result += f"\n\nA person changed these arguments before the tool ran: {{{', '.join(pairs)}}}"
         text = await in_daemon_thread(self._parameters.dump_result, result)
         problem = "It must match the tool's return type, and be JSON of up to 10 MB without secrets."
         if text is not None:
