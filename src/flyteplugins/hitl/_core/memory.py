@@ -37,7 +37,7 @@ class MemoryGrowth:
 
 
 def tune_allocator() -> None:
-    """Makes glibc return large blocks right away. This would slow down some programs, so only do it in our own."""
+    """Makes glibc return large blocks right away. This can be slow, so only call it in the standalone app."""
     _call_glibc("mallopt", _M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
     _call_glibc("mallopt", _M_ARENA_MAX, 1)
 

@@ -184,6 +184,7 @@ class Waiter:
         It is safe to kill the workflow at any time: the result is stored as a verdict before anything else happens, and
         the next attempt continues from there.
         """
+        self._growth.check(is_from_clients=False)  # The workflow may have loaded a model since its last question.
         answers = self._service.pending_answers(wait.request)
         news = Wait(wait.request, wait.interval, answers.path_of(0))
         self._waits.add(news)
