@@ -93,7 +93,7 @@ class EmbeddedApp:
         self._port.reserve(time.time() + min(left, _MAX_RESERVED_SECONDS))  # The store's clock may differ.
 
     def _on_closed(self, response: Response) -> None:
-        # The next run continues a review whose run has ended, and decisions may be waiting in the browser.
+        # A review continues in the next run, and the browser may still have unsent decisions for this port.
         if response.channel is not Channel.RUN_ENDED or response.request_id not in self._reviews:
             self._restartable.discard(response.request_id)
 
@@ -130,10 +130,10 @@ class EmbeddedApp:
         with self._port.keeping_on_contact():  # The script may be killed before the server has seen the connection.
             from .server import EmbeddedServer
 
+            server = EmbeddedServer(self._service, self._settings, self._is_stopped, self._port.keep)
         if hasattr(signal, "SIGPIPE"):
             # If the script has restored the default handler, a client could kill it by hanging up.
             signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGPIPE})
-        server = EmbeddedServer(self._service, self._settings, self._is_stopped, self._port.keep)
         self._connections = server.server_state.connections
         server.run([self._port.listener])
 

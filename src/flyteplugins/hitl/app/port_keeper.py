@@ -105,7 +105,7 @@ def borrow(port: int) -> list[socket.socket]:
 
 
 def keep(listener: socket.socket, others: Iterable[socket.socket], owner: str, until: float) -> socket.socket | None:
-    """Starts a keeper for a listener and the other sockets on its port, and reserves it. See `reserve`.
+    """Starts a keeper for a listener and the other sockets on its port, and reserves the port. See `reserve`.
 
     Returns:
         The lease, or `None` if the keeper couldn't start.
@@ -120,12 +120,14 @@ def keep(listener: socket.socket, others: Iterable[socket.socket], owner: str, u
             control.bind(str(new))
             control.listen()
             new.replace(folder / name)
-            reserve(port, owner, until)  # First, because the script may be killed at any time.
+            reserve(port, owner, until)  # Reserve first, because the script may be killed at any time.
             descriptors = [each.fileno() for each in (control, keepers_end, listener, *others)]
             command = [sys.executable, "-I", "-S", __file__, str(folder.resolve() / name), *map(str, descriptors)]
-            subprocess.run(  # noqa: S603
+            if os.access("/bin/sh", os.X_OK):
                 # Debuggers attach to each Python process that a script starts directly, and pause or kill it.
-                ["/bin/sh", "-c", 'exec "$@"', "sh", *command],
+                command = ["/bin/sh", "-c", 'exec "$@"', "sh", *command]
+            subprocess.run(  # noqa: S603
+                command,
                 pass_fds=descriptors,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,

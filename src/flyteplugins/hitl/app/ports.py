@@ -12,7 +12,7 @@ import sys
 import threading
 import weakref
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from ..errors import AppUnavailable
@@ -68,8 +68,8 @@ class Port:
             if not self._needs_keeper:
                 return
             if lease := port_keeper.keep(self.listener, self._others, self._owner, self._reserved_until):
-                self._needs_keeper = False
                 self._others.append(lease)
+                self._needs_keeper = False
 
     @contextmanager
     def keeping_on_contact(self) -> Iterator[None]:
@@ -104,7 +104,7 @@ class Port:
         port_keeper.reserve(self.number, self._owner, 0)
 
     def close(self) -> None:
-        with _keeper_lock:  # A keeper may be starting.
+        with _keeper_lock if self._needs_keeper else nullcontext():  # Only wait if its own keeper may be starting.
             self._needs_keeper = False
             for each in (self.listener, *self._others):
                 each.close()
