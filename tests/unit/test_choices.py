@@ -65,6 +65,11 @@ def test_at_least_cannot_exceed_the_number_of_options() -> None:
         hitl.choose_several("Which?", ["a", "b"], at_least=3, at_most=5)
 
 
+def test_a_single_option_cannot_be_chosen_twice() -> None:
+    with pytest.raises(testing.WrongAnswer, match="at most 1"), testing.answers({"choice": ["a", "a"]}):
+        hitl.choose_several("Which?", ["a"], name="choice", at_most=3)
+
+
 def test_on_timeout_is_one_of_the_options() -> None:
     by_label = {"Small": 1, "Large": 2}
     one, several = (partial(_ask._with_fallback_label, by_label=by_label, several=each) for each in (False, True))

@@ -248,8 +248,8 @@ async def choose_several(
         InvalidParameter: A parameter is invalid.
     """
     by_label = _by_label(options)
-    most = len(by_label) if at_most is None else at_most
-    if not 0 <= at_least <= min(most, len(by_label)):
+    most = len(by_label) if at_most is None else min(at_most, len(by_label))
+    if not 0 <= at_least <= most:
         raise InvalidParameter(
             f"`at_least={at_least}` and `at_most={at_most}` leave nothing to choose. Change one of them."
         )
