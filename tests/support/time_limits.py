@@ -17,6 +17,8 @@ _CONSTANTS = {
     "run_check": "_flyte.runs._CALL_SECONDS",
     "abandoned_question": "_workflow.runtime._GRACE_SECONDS",
     "busy_workflow": "_workflow.runtime._MAX_EXTRA_SECONDS",
+    "checking_formats": "_forms.validation._FORMAT_SECONDS",
+    "pause_between_answers": "_events.answers._TURN_SECONDS",
     "silent_client": "app.server.SILENT_SECONDS",
 }
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Literal
+from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import flyte
@@ -36,6 +37,7 @@ from flyteplugins.hitl.testing import (
     rejected,
 )
 from tests.support.task_contexts import ACTION, entered, task_context
+from tests.support.time_limits import shorten
 
 AGAIN = "This may have run already. Run it again?"
 Attempt = Callable[..., Any]
@@ -441,6 +443,21 @@ def test_a_failed_call_is_offered_again_with_its_edits(attempt: Attempt) -> None
                 assert '{"amount": "7"}' in bank.refund("A", 900)
     assert bank.paid == [7, 7]
     assert AGAIN in asked[1].prompt
+
+
+def test_a_failed_call_is_offered_again_if_its_edits_take_too_long_to_check(
+    attempt: Attempt, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    @hitl.requires_approval
+    def invite(guests: list[UUID]) -> None:
+        raise ConnectionError
+
+    with answers({"invite": in_turn(edited(guests=[UUID(int=1)] * 3), False)}):
+        with attempt(), pytest.raises(ConnectionError):
+            invite([])
+        shorten(monkeypatch, checking_formats=-1)
+        with attempt(), pytest.raises(hitl.Declined, match="may have run already"):
+            invite([])
 
 
 @pytest.mark.parametrize("error", [ConnectionError(), hitl.Invalid("Verify the customer first.")])

@@ -26,7 +26,16 @@ from .._forms.validation import ROOT, label_from_name
 from .._storage.records import CallResult, CallStart, DecidedBy, Record, RecordT, canonical_json
 from .._storage.store import new_nonce
 from .._text import clean_line, invisible_characters, protect_flyte_log, truncate
-from ..errors import Declined, EventCancelled, FieldError, Invalid, InvalidAnswer, StoreError, StoreUnavailable
+from ..errors import (
+    BodyTooLarge,
+    Declined,
+    EventCancelled,
+    FieldError,
+    Invalid,
+    InvalidAnswer,
+    StoreError,
+    StoreUnavailable,
+)
 from .requests import create_event, validate_key
 from .runtime import current_runtime
 from .terminal import READ_ONLY, print_message
@@ -353,7 +362,8 @@ class ToolCall:
         spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
         if earlier is not None and earlier.edits:
             # Offer what was approved, not what the model proposed. The tool's types may have changed since then.
-            with contextlib.suppress(ValueError):
+            # The edits may also exceed the time limits for an answer here, although they didn't in the app.
+            with contextlib.suppress(ValueError, BodyTooLarge, InvalidAnswer):
                 approved = spec.form().parse_json({"approved": True, "arguments": earlier.edits})
                 self._bound.arguments.update((await in_daemon_thread(spec.from_json, approved))["arguments"])
                 spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
