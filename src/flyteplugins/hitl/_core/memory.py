@@ -10,9 +10,12 @@ import ctypes
 import gc
 import mmap
 import sys
+import time
 from pathlib import Path
 
 _GARBAGE_BYTES = 32 * 1024 * 1024
+_MAX_GARBAGE_BYTES = 256 * 1024 * 1024
+_USUAL_COLLECTION_SECONDS = 0.3
 _LARGE_BLOCK_BYTES = 1024 * 1024
 _M_MMAP_THRESHOLD, _M_ARENA_MAX = -3, -8  # From glibc's `malloc.h`.
 
@@ -23,14 +26,19 @@ class MemoryGrowth:
     def __init__(self) -> None:
         self._memory = _memory_bytes()
         self._growth = 0
+        self._limit: float = _GARBAGE_BYTES
 
     def check(self, *, is_from_clients: bool = True) -> None:
         """Measures the growth since the last call. It only counts if clients may have caused it."""
         memory = _memory_bytes()
         if is_from_clients or memory < self._memory:
             self._growth = max(0, self._growth + memory - self._memory)
-        if self._growth > _GARBAGE_BYTES:
+        if self._growth > self._limit:
+            began = time.thread_time()
             gc.collect()
+            # A script with millions of objects would otherwise spend most of its time here while any request is open.
+            slowdown = max(1, (time.thread_time() - began) / _USUAL_COLLECTION_SECONDS)
+            self._limit = min(_GARBAGE_BYTES * slowdown, _MAX_GARBAGE_BYTES)
             _call_glibc("malloc_trim", 0)
             memory, self._growth = _memory_bytes(), 0
         self._memory = memory

@@ -1,0 +1,29 @@
+"""When the app collects garbage."""
+
+from __future__ import annotations
+
+import gc
+import itertools
+import time
+
+import pytest
+
+from flyteplugins.hitl._core import memory
+
+MB = 1024 * 1024
+
+
+@pytest.mark.parametrize(("seconds", "step", "expected"), [(0.1, 40, 10), (2, 40, 1), (60, 300, 10)])
+def test_slow_collections_are_rare(monkeypatch: pytest.MonkeyPatch, seconds: float, step: int, expected: int) -> None:
+    """A script with millions of objects allocates and frees `step` MiB ten times while a request is open."""
+    sizes, collections = [0], list[None]()
+    monkeypatch.setattr(memory, "_memory_bytes", lambda: sizes[-1])
+    monkeypatch.setattr(gc, "collect", lambda: collections.append(None))
+    monkeypatch.setattr(time, "thread_time", itertools.count(step=seconds).__next__)
+    growth = memory.MemoryGrowth()
+
+    for size in [step * MB, 0] * 10:
+        sizes.append(size)
+        growth.check()
+
+    assert len(collections) == expected
