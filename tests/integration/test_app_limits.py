@@ -31,6 +31,7 @@ from tests.support.pages import Page, parse_problem
 from tests.support.proxies import TRIES_PER_READ, Fault, fault_proxy, matching
 from tests.support.sites import ALWAYS, UNKNOWN_ID, Asker, FaultySite, LocalApp, Question, Site, local_app, running_site
 from tests.support.stores import RunningStore, use_env
+from tests.support.time_limits import shorten
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
@@ -553,6 +554,18 @@ def test_requests_without_credentials_get_a_smaller_share_of_the_disk(cramped: L
     assert httpx.post(f"{cramped.endpoint}/submit/json", json=access | value, timeout=60).status_code == 200
 
 
+def test_unfinished_bodies_without_credentials_only_open_a_few_files(site: Site) -> None:
+    head = f"POST /submit/json HTTP/1.1\r\nContent-Length: {MB}\r\n\r\n"
+    link = site.ask(str, max_characters=MB)
+    with ExitStack() as stack, selectors.DefaultSelector() as replies:
+        for _ in range(40):
+            client = stack.enter_context(begun(site, head.encode() + bytes(66 * 1024)))
+            replies.register(client, selectors.EVENT_READ, client)
+        assert replies.select(30)[0][0].data.recv(12) == b"HTTP/1.1 429"
+        body = {"request_id": link.request_id, "token": link.token, "value": "x" * 90_000}
+        assert httpx.post(f"{site.endpoint}/submit/json", json=body, timeout=60).status_code == 200
+
+
 def test_form_with_files_only_uses_its_share_of_the_disk(cramped: LocalApp) -> None:
     link = cramped.ask(File)
     access, address = {"request_id": link.request_id, "token": link.token}, f"{cramped.endpoint}/submit"
@@ -578,6 +591,18 @@ def test_one_question_cannot_fill_a_local_store(cramped: LocalApp, path: str) ->
     link = ask("greedy")
     assert "its share" in parse_problem([send(link) for _ in range(3)][-1], 429)["detail"]
     assert send(ask("other")).is_success
+
+
+def test_repeated_answers_count_toward_the_share_of_a_local_store(
+    cramped: LocalApp, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, pause_between_answers=0)
+    link = cramped.ask(str, validate=bool)
+    access = {"request_id": link.request_id, "token": link.token}
+    with httpx.Client(base_url=cramped.endpoint, timeout=60) as client:
+        # After 32 other answers, a repeated one counts as new.
+        bodies = (access | {"value": "x", "idempotency_key": str(number % 33)} for number in range(150))
+        assert any("its share" in client.post("/submit/json", json=body).text for body in bodies)
 
 
 def test_table_answer_with_too_many_timestamps_is_rejected(site: Site) -> None:

@@ -314,7 +314,7 @@ class PendingAnswers:
         if not earlier and (is_closed or not is_in_time):
             return None
         if not earlier:
-            await self._store.backend.check_room(self._folder)
+            await self._store.backend.check_room(self._folder, other_files=2 * length)  # Entries and verdicts.
         answer, _ = await self._store.create(self._answer_path(response), response)
         if not await in_thread(is_resend, self._request.question, answer, response):
             raise reused_key_error()

@@ -236,15 +236,19 @@ class Backend:
         if self.folder is not None:
             await self.retry(partial(in_daemon_thread, self.folder.confirm, path), "write", path)
 
-    async def check_room(self, folder: str) -> None:
+    async def check_room(self, folder: str, other_files: int = 0) -> None:
         """Keeps one question from filling a local store. Call it before writing a client's data to a folder.
+
+        Args:
+            folder: The folder with the question's data.
+            other_files: The number of small files outside the folder that count toward the same share.
 
         Raises:
             TooManyRequests: The disk is almost full, and the folder takes up more space than is left.
         """
         if self.folder is None:
             return
-        if await self.retry(partial(in_daemon_thread, self.folder.is_over_share, folder), "read", folder):
+        if await self.retry(partial(in_daemon_thread, self.folder.is_over_share, folder, other_files), "read", folder):
             raise TooManyRequests(
                 "The store's disk is almost full, and this question has used up its share. Ask the app's operator to "
                 "free up space, then try again."

@@ -43,6 +43,7 @@ from .state import (
     ANYONE,
     Number,
     admit,
+    check_open_files,
     max_connections,
     owner_of,
     read_request,
@@ -374,6 +375,7 @@ async def _spool_body(http_request: HttpRequest, bytes_of_files: int = 0) -> Asy
                 if content.tell() <= _SMALL_BYTES:  # It's about to move to the disk, where each owner has a share.
                     content.seek(0)
                     await _admit_if_known(http_request, (content.read() + chunk)[:_END_BYTES])
+                    check_open_files(http_request)
                 await reserve_disk(http_request, size)
             await in_thread(content.write, chunk)
         content.seek(0)

@@ -253,6 +253,20 @@ def admit(connection: HTTPConnection, owner: str) -> None:
     connection.scope[EXIT_STACK].callback(release)
 
 
+def check_open_files(connection: HTTPConnection) -> None:
+    """Limits the temporary files of requests without credentials, because a workflow may share the app's process.
+
+    Raises:
+        TooManyRequests: The request has no credentials so far, and too many others like it have a file open.
+    """
+    files = sum(owner == ANYONE for owner, _ in state_of(connection).limits.disk.values())
+    if getattr(connection.state, "owner", ANYONE) == ANYONE and files > max_connections() // 8:
+        raise TooManyRequests(
+            "The app is busy with too many large requests. Put `request_id` and the token before the value, or try "
+            "again in a moment."
+        )
+
+
 async def reserve_disk(connection: HTTPConnection, size: int) -> None:
     """Lets a request have `size` bytes in temporary files, until `release_disk`.
 
