@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import signal
+import time
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from threading import Thread
@@ -78,7 +79,13 @@ class Stranger(BaseHTTPRequestHandler):
 
 @contextmanager
 def stranger_on(port: int) -> Iterator[None]:
-    server = ThreadingHTTPServer((LOOPBACK, port), Stranger)
+    for _ in range(100):  # On a busy machine, the port may not be free right after the kill.
+        with suppress(OSError):
+            server = ThreadingHTTPServer((LOOPBACK, port), Stranger)
+            break
+        time.sleep(0.7)
+    else:
+        pytest.fail(f"Port {port} is still in use.")
     thread = Thread(target=server.serve_forever)
     thread.start()
     try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import logging
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
@@ -196,7 +197,8 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(
     shorten(monkeypatch, missing_file=0)
     proxy.fail(matching("GET", "prefix="), Fault.status(200, b"<ListBucketResult/>"), times=1000)
     proxy.fail(matching(), NO_SUCH_KEY, times=1000)
-    asyncio.get_running_loop().call_later(2, proxy.clear)
+    # End the outage between two tries. During one, only the time limit for a missing file would help.
+    monkeypatch.setattr(logging.getLogger("flyteplugins.hitl"), "warning", lambda *_: proxy.clear())
     second = await hitl.new_event.aio("release", data_type=bool, show=table)
 
     assert [await first.status.aio(), await second.status.aio()] == ["pending"] * 2
