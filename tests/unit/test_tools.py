@@ -452,12 +452,13 @@ def test_a_failed_call_is_offered_again_if_its_edits_take_too_long_to_check(
     def invite(guests: list[UUID]) -> None:
         raise ConnectionError
 
-    with answers({"invite": in_turn(edited(guests=[UUID(int=1)] * 3), False)}):
+    with answers({"invite": in_turn(edited(guests=[UUID(int=1)] * 3), False)}) as asked:
         with attempt(), pytest.raises(ConnectionError):
             invite([])
         shorten(monkeypatch, checking_formats=-1)
         with attempt(), pytest.raises(hitl.Declined, match="may have run already"):
             invite([])
+    assert "edits couldn't be restored" in asked[1].prompt
 
 
 @pytest.mark.parametrize("error", [ConnectionError(), hitl.Invalid("Verify the customer first.")])

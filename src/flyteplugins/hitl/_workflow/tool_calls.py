@@ -360,17 +360,18 @@ class ToolCall:
     async def _ask(self, number: int, earlier: CallStart | None) -> Event[Any]:
         tool = self._tool
         spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
+        prompt = _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt
         if earlier is not None and earlier.edits:
-            # Offer what was approved, not what the model proposed. The tool's types may have changed since then.
-            # The edits may also exceed the time limits for an answer here, although they didn't in the app.
-            with contextlib.suppress(ValueError, BodyTooLarge, InvalidAnswer):
+            try:  # Offer what was approved, not what the model proposed.
                 approved = spec.form().parse_json({"approved": True, "arguments": earlier.edits})
                 self._bound.arguments.update((await in_daemon_thread(spec.from_json, approved))["arguments"])
                 spec = await in_daemon_thread(self._parameters.spec, self._arguments, tool.remember)
+            except (ValueError, BodyTooLarge, InvalidAnswer):  # The tool's types changed, or validation timed out.
+                prompt += "\n\n**Someone edited this call, but their edits couldn't be restored. Check the arguments.**"
         self._spec = spec
         initial: Any = spec.initial and spec.initial.json
         options = dict(tool.event_options)
-        shown, prompt = options["show"], _RERUN_WARNING + tool.prompt if self._may_have_run else tool.prompt
+        shown = options["show"]
         if self._follows_decline:  # Changes the question even if it already had the warning.
             prompt += "\n\n**Another identical call was declined.**"
         if callable(shown) and earlier is not None and earlier.edits:
