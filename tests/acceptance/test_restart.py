@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import signal
 import time
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from threading import Thread
@@ -80,9 +81,12 @@ class Stranger(BaseHTTPRequestHandler):
 @contextmanager
 def stranger_on(port: int) -> Iterator[None]:
     for _ in range(100):  # On a busy machine, the port may not be free right after the kill.
-        with suppress(OSError):
+        try:
             server = ThreadingHTTPServer((LOOPBACK, port), Stranger)
             break
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
         time.sleep(0.7)
     else:
         pytest.fail(f"Port {port} is still in use.")

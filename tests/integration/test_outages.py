@@ -197,7 +197,7 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(
     shorten(monkeypatch, missing_file=0)
     proxy.fail(matching("GET", "prefix="), Fault.status(200, b"<ListBucketResult/>"), times=1000)
     proxy.fail(matching(), NO_SUCH_KEY, times=1000)
-    # End the outage between two tries. During one, only the time limit for a missing file would help.
+    # End the outage when the retry is logged. If it ended during a try, the file would look missing.
     monkeypatch.setattr(logging.getLogger("flyteplugins.hitl"), "warning", lambda *_: proxy.clear())
     second = await hitl.new_event.aio("release", data_type=bool, show=table)
 

@@ -65,7 +65,7 @@ def test_at_least_cannot_exceed_the_number_of_options() -> None:
         hitl.choose_several("Which?", ["a", "b"], at_least=3, at_most=5)
 
 
-def test_a_single_option_cannot_be_chosen_twice() -> None:
+def test_the_only_option_cannot_be_chosen_twice() -> None:
     with pytest.raises(testing.WrongAnswer, match="at most 1"), testing.answers({"choice": ["a", "a"]}):
         hitl.choose_several("Which?", ["a"], name="choice", at_most=3)
 

@@ -21,7 +21,7 @@ _M_MMAP_THRESHOLD, _M_ARENA_MAX = -3, -8  # From glibc's `malloc.h`.
 
 
 class MemoryGrowth:
-    """Frees unused memory whenever work for clients has made the process grow by 32 MiB. Only works on Linux."""
+    """Frees unused memory after work for clients adds 32 MiB, or up to 256 MiB if collections are slow. Linux only."""
 
     def __init__(self) -> None:
         self._memory = _memory_bytes()

@@ -141,7 +141,7 @@ class LocalFolder:
             try:
                 other_name.touch(0o600)  # A link would fail if another writer is replacing the file.
             except OSError as error:
-                # A full or read-only disk must not fail a restarted workflow that only finds what it stored before.
+                # A full disk or read-only mount must not fail a restart that only finds what it stored before.
                 if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EROFS) or self.may_be_lost(path):
                     raise
             try:
@@ -151,7 +151,7 @@ class LocalFolder:
         self._unsynced_names.discard(path)
 
     def is_over_share(self, path: str, other_files: int) -> bool:
-        """Whether the disk is almost full, and a folder and some small files take up more space than is left."""
+        """Whether the disk is almost full and a folder, plus `other_files` small files, uses more than is left."""
         used, free = other_files * _MIN_FILE_BYTES, shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
         if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files:  # Not all disks limit inodes.
             free = min(free, disk.f_favail * _MIN_FILE_BYTES)

@@ -257,10 +257,12 @@ def check_open_files(connection: HTTPConnection) -> None:
     """Limits the temporary files of requests without credentials, because a workflow may share the app's process.
 
     Raises:
-        TooManyRequests: The request has no credentials so far, and too many others like it have a file open.
+        TooManyRequests: The request hasn't sent valid credentials yet, and too many such requests have a file open.
     """
-    files = sum(owner == ANYONE for owner, _ in state_of(connection).limits.disk.values())
-    if getattr(connection.state, "owner", ANYONE) == ANYONE and files > max_connections() // 8:
+    if getattr(connection.state, "owner", ANYONE) != ANYONE:
+        return
+    max_files = max_connections() // 8
+    if sum(owner == ANYONE for owner, _ in state_of(connection).limits.disk.values()) >= max_files:
         raise TooManyRequests(
             "The app is busy with too many large requests. Put `request_id` and the token before the value, or try "
             "again in a moment."
