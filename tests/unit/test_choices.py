@@ -70,6 +70,37 @@ def test_the_only_option_cannot_be_chosen_twice() -> None:
         hitl.choose_several("Which?", ["a"], name="choice", at_most=3)
 
 
+@pytest.mark.parametrize(
+    ("ask", "forbidden", "allowed", "values"),
+    [(hitl.choose, "Europe", "Asia", ["eu", "ap"]), (hitl.choose_several, ["Europe"], ["Asia"], [["eu"], ["ap"]])],
+)
+def test_validate_gets_the_options_and_not_their_labels(
+    ask: Any, forbidden: object, allowed: object, values: list[object]
+) -> None:
+    seen = []
+
+    async def is_allowed(value: object) -> bool:
+        seen.append(value)
+        return value != values[0]
+
+    with testing.answers({"region": testing.in_turn(testing.rejected(forbidden), allowed)}):
+        assert ask("Where?", {"Europe": "eu", "Asia": "ap"}, name="region", validate=is_allowed) == values[1]
+    assert seen == values
+
+
+def test_a_number_is_answered_with_its_label() -> None:
+    with pytest.raises(testing.WrongAnswer, match='Write it as "2"'), testing.answers({"choice": 2}):
+        hitl.choose("How many?", [1, 2])
+    with testing.answers({"choice": "2"}):
+        assert hitl.choose("How many?", [1, 2]) == 2
+
+
+def test_validate_must_take_the_choice() -> None:
+    no_arguments: Any = lambda: True  # noqa: E731
+    with testing.answers({}), pytest.raises(InvalidParameter, match="one argument"):
+        hitl.choose("Which?", ["a"], validate=no_arguments)
+
+
 def test_on_timeout_is_one_of_the_options() -> None:
     by_label = {"Small": 1, "Large": 2}
     one, several = (partial(_ask._with_fallback_label, by_label=by_label, several=each) for each in (False, True))

@@ -29,7 +29,7 @@ from pydantic import Field
 from typing_extensions import Unpack
 
 from ._core.concurrency import SyncAsync, background
-from ._core.event import Duration, Event, EventOptions, Labels, Notify, wait_or_close
+from ._core.event import AskOptions, Duration, Event, EventOptions, Labels, Notify, wait_or_close
 from ._core.types import UNSET, Approval, ReasonRequired, ReasonTo
 from ._text import short_repr
 from .errors import InvalidParameter, UnsupportedType
@@ -153,7 +153,7 @@ async def approve(
     name: str = "approval",
     reason_required: ReasonTo = "nothing",
     labels: tuple[str, str] | None = None,
-    **options: Unpack[EventOptions],
+    **options: Unpack[AskOptions],
 ) -> Approval:
     """Asks for approval and waits for the decision.
 
@@ -192,7 +192,7 @@ async def approve(
 
 @SyncAsync
 async def choose(
-    prompt: str, options: Sequence[T] | Mapping[str, T] | type[T], *, name: str = "choice", **more: Unpack[EventOptions]
+    prompt: str, options: Sequence[T] | Mapping[str, T] | type[T], *, name: str = "choice", **more: Unpack[AskOptions]
 ) -> T:
     """Asks a person to pick one option and waits for the choice.
 
@@ -216,7 +216,7 @@ async def choose(
     """
     by_label = _by_label(options)
     data_type: Any = Literal[tuple(by_label)]
-    event = await new_event.aio(name, data_type, prompt=prompt, **_with_fallback_label(more, by_label, several=False))
+    event = await new_event.aio(name, data_type, prompt=prompt, **_translate_labels(more, by_label, several=False))
     return cast(T, by_label[await wait_or_close(event)])
 
 
@@ -228,7 +228,7 @@ async def choose_several(
     name: str = "choices",
     at_least: int = 0,
     at_most: int | None = None,
-    **more: Unpack[EventOptions],
+    **more: Unpack[AskOptions],
 ) -> list[T]:
     """Asks a person to pick any number of options and waits for the choice.
 
@@ -255,14 +255,12 @@ async def choose_several(
         )
     choice: Any = Literal[tuple(by_label)]
     data_type: Any = Annotated[list[choice], Field(min_length=at_least, max_length=most)]
-    event = await new_event.aio(name, data_type, prompt=prompt, **_with_fallback_label(more, by_label, several=True))
+    event = await new_event.aio(name, data_type, prompt=prompt, **_translate_labels(more, by_label, several=True))
     return [by_label[label] for label in await wait_or_close(event)]
 
 
 @SyncAsync
-async def edit(
-    value: T, prompt: str, *, name: str = "edit", data_type: Any = None, **options: Unpack[EventOptions]
-) -> T:
+async def edit(value: T, prompt: str, *, name: str = "edit", data_type: Any = None, **options: Unpack[AskOptions]) -> T:
     """Asks a person to correct a value and waits for the result.
 
     Args:
@@ -335,8 +333,22 @@ def _label(option: Any) -> str:
     return stable_text(option)
 
 
-def _with_fallback_label(options: EventOptions, by_label: Mapping[str, Any], *, several: bool) -> EventOptions:
-    """Replaces the value of `on_timeout` with its label, because the form only knows the labels."""
+def _translate_labels(options: AskOptions, by_label: Mapping[str, Any], *, several: bool) -> AskOptions:
+    """The form only knows the labels, but `on_timeout` and `validate` work with the values behind them."""
+    from ._workflow.requests import validate_callback
+
+    options = _with_fallback_label(options, by_label, several=several)
+    if (validate := validate_callback("validate", options.get("validate"), "the answer")) is None:
+        return options
+
+    def validate_labels(answer: Any) -> object:
+        return validate([by_label[label] for label in answer] if several else by_label[answer])
+
+    return {**options, "validate": validate_labels}
+
+
+def _with_fallback_label(options: AskOptions, by_label: Mapping[str, Any], *, several: bool) -> AskOptions:
+    """Replaces the value of `on_timeout` with its label."""
     fallback: Any = options.get("on_timeout", UNSET)
     if fallback is UNSET or (several and fallback is None):
         return options
@@ -523,8 +535,8 @@ def requires_approval(tool: Any = None, /, **options: Unpack[ToolOptions]) -> An
 
     Args:
         tool: A function or method, plain or async, a Flyte task, or a tool of `flyte.ai.agents`.
-        **options: The options below, and those that `approve` passes on to `new_event`. Callbacks get all of the
-            tool's arguments as keywords.
+        **options: The options below, and those that `approve` passes on to `new_event`, except `validate`. Callbacks
+            get all of the tool's arguments as keywords.
 
     Other Parameters:
         when (Callable): A function of the arguments, plain or async. If it returns `False`, the tool runs without

@@ -132,7 +132,7 @@ async def wait_or_close(event: Event[T]) -> T:
 
 
 class EventOptions(TypedDict, total=False):
-    """The options that `approve`, `choose`, `choose_several` and `edit` pass on to `new_event`."""
+    """The options of `new_event` that every function that asks passes on."""
 
     timeout_seconds: Duration | None
     poll_interval_seconds: Duration
@@ -142,3 +142,9 @@ class EventOptions(TypedDict, total=False):
     notify: Notify | None
     remind_after: Duration | None
     on_asked: Callable[[Event[Any]], object] | None
+
+
+class AskOptions(EventOptions, total=False):
+    """The options that `approve`, `choose`, `choose_several` and `edit` pass on to `new_event`."""
+
+    validate: Callable[[Any], object] | None

@@ -135,6 +135,8 @@ class ChoiceType(FieldType):
             return option.value
         if isinstance(value, str):
             return self.parse_choice(value)
+        if isinstance(value, (int, float)) and str(value) in self.positions:
+            raise InvalidValue(f'This choice is text, not a number. Write it as "{value}".')
         raise InvalidValue(self._not_one_of(describe(value)))
 
     def is_blank(self, value: JsonValue) -> bool:
