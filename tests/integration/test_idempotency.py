@@ -167,6 +167,17 @@ def test_a_running_app_notices_that_the_store_was_emptied(app: LocalApp) -> None
         assert store_id(new) == store_id(app) != before
 
 
+def test_links_keep_working_if_the_store_is_unmounted_during_a_readiness_check(app: LocalApp) -> None:
+    link, away = app.ask(), Path(f"{app.store}-away")
+    assert httpx.get(link.form_url, timeout=60).status_code == 200
+    Path(app.store).rename(away)
+    status = httpx.get(f"{app.endpoint}/ready", timeout=60).status_code
+    shutil.rmtree(app.store, ignore_errors=True)
+    away.rename(app.store)
+
+    assert (status, httpx.get(link.form_url, timeout=60).status_code) == (503, 200)
+
+
 @pytest.mark.asyncio
 async def test_only_one_of_the_questions_asked_at_once_with_a_key_stays_open() -> None:
     events = await asyncio.gather(*(hitl.new_event.aio("q", int, prompt=each, idempotency_key="k") for each in "ABC"))

@@ -36,7 +36,7 @@ from ..errors import DamagedRecord, InvalidAnswer, RequestNotFound, StoreUnavail
 from .answers import Check, PendingAnswers, Submission, closed_error, deadline_error, is_resend
 from .history import OriginRequests, Place, RequestHistory, list_requests, place_of, request_path, was_abandoned
 from .inbox import Markers
-from .links import Credentials, Links, signing_key
+from .links import SIGNING_KEY_PATH, Credentials, Links, signing_key
 from .process_lock import has_process_ended, process_lock
 from .reviews import ItemStore, Progress
 from .uploads import Uploads, validate_changes
@@ -104,7 +104,11 @@ class Service:
 
     async def reload_links(self) -> Links:
         """Like `links`, but reads the key again, in case the store was emptied and has a new one."""
-        links, key = await self.links(), await signing_key(self.store)
+        links = await self.links()
+        if self.store.backend.folder is not None and not await self.store.exists(SIGNING_KEY_PATH):
+            # Its disk may be unmounted for a moment. A new key would break all links once it's back.
+            raise StoreUnavailable(f"The store {self.store.url} suddenly seems empty. Check that its disk is mounted.")
+        key = await signing_key(self.store)
         if not links.is_signed_with(key.secret):
             self._links = Once()
         return await self.links()
