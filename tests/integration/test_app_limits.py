@@ -659,6 +659,17 @@ def test_headers_that_are_slow_to_parse_are_rejected(site: Site, options: str, p
     assert site.client.post("/submit", content=body, headers=headers).status_code == 400
 
 
+def test_adding_a_row_during_an_outage_never_sends_the_form(broken: FaultySite) -> None:
+    link = broken.site.ask(list[File])
+    fields = {"request_id": link.request_id, "token": link.token, "comment": "unfinished", "action": "add:value"}
+    broken.proxy.fail(matching("GET", "responses/"), Fault.status(503), times=ALWAYS)
+    page = Page(broken.site.client.post("/edit", params=fields, data=fields, files={"value": b"x"}).text)
+    broken.proxy.clear()
+
+    assert str(page.find("form")[0]["action"]).partition("?")[0].endswith("edit")
+    assert "unfinished" in broken.site.client.post("/edit", data=page.fields).text
+
+
 def test_bad_requests_are_not_logged(site: Site) -> None:
     before = site.log.read_text()
     with begun(site, b"\0\r\n\r\n") as client:

@@ -42,7 +42,7 @@ from ..errors import (
     StoreUnavailable,
     TooManyRequests,
 )
-from .bodies import DecisionBody, FormAttempt, FormBody, ReviewForm
+from .bodies import DecisionBody, EditForm, FormAttempt, FormBody, ReviewForm
 from .inbox import inbox_query
 from .rendering import markup, render
 from .state import state_of
@@ -241,13 +241,14 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
             markup(http_request, "error.html", error=error, typed=None, is_unsent=is_unsent), error.status
         )
     uploads = {name for name, text in typed.entries if UPLOAD_ID.fullmatch(text)}
+    action = "edit" if isinstance(typed, EditForm) else "submit"  # Adding a row must never send the answer.
     return await render(
         http_request,
         "error.html",
         error.status,
         error=error,
         typed=typed,
-        action="/".join(http_request.url.path.split("/")[-2:]) if isinstance(typed, ReviewForm) else "submit",
+        action="/".join(http_request.url.path.split("/")[-2:]) if isinstance(typed, ReviewForm) else action,
         uploads=uploads,
         to_inbox=inbox_query(http_request),
     )
