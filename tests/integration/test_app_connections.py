@@ -97,6 +97,21 @@ def test_silent_connections_do_not_use_up_files_or_block_others(tmp_path: Path) 
     assert len(logged.splitlines()) <= 1
 
 
+def test_connections_that_stay_active_do_not_push_out_a_new_one(tmp_path: Path) -> None:
+    with running_script(tmp_path) as (_, port), ExitStack() as stack:
+        busy = [stack.enter_context(connected(port)) for _ in range(64)]  # As many as the app allows.
+        time.sleep(0.5)
+        new = stack.enter_context(connected(port))
+        time.sleep(0.5)
+        for each in busy:
+            with suppress(ConnectionError):
+                each.sendall(b"G")
+        time.sleep(0.5)
+        assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
+        new.sendall(b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+        assert new.recv(12) == b"HTTP/1.1 200"
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="depends on the kernel's buffers")
 def test_closed_connections_with_unread_replies_do_not_block_others(tmp_path: Path) -> None:
     with running_script(tmp_path) as (_, port), ExitStack() as stack:

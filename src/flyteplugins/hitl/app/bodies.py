@@ -239,7 +239,10 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
     responder_of(http_request)  # With a sign-in, this keeps other websites from filling in the form.
     media_type, _, options = http_request.headers.get("content-type", "").partition(";")
     media_type = media_type.strip().lower()
-    if media_type not in ("application/x-www-form-urlencoded", "multipart/form-data") or len(options) > _TINY_BYTES:
+    if (
+        media_type not in ("application/x-www-form-urlencoded", "multipart/form-data")
+        or len(options) > _MAX_OPTIONS_CHARACTERS
+    ):
         raise MalformedBody("The body isn't a form. Use the form on the page, or POST JSON to /submit/json.")
     query = http_request.query_params
     if media_type == "multipart/form-data" and "request_id" in query:
@@ -267,7 +270,7 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
 
 # Bodies
 
-_TINY_BYTES = 2 * 1024  # Parsing these takes about a millisecond at most.
+_MAX_OPTIONS_CHARACTERS = 2 * 1024  # Of a media type. Parsing this many takes about a millisecond at most.
 _SMALL_BYTES = 64 * 1024  # Larger bodies wait on disk.
 _LARGE_BYTES = 512 * 1024  # Larger bodies may take seconds to validate.
 _LARGE_PARTS = 20_000  # Once parsed, each value takes up to 200 bytes, however short it is.
@@ -300,11 +303,6 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
     async with _spool_body(http_request) as content:
         size = content.seek(0, os.SEEK_END)
         content.seek(0)
-        if size <= _TINY_BYTES:
-            body = await parse(content)
-            admit(http_request, await owner_of(http_request, body.request_id, body.credentials))
-            await take_turn(http_request, limits.answers)
-            return body
         is_large = size > _LARGE_BYTES or sum(map(content.read().count, b"[{,&")) > _LARGE_PARTS
         content.seek(0)
         if is_large:

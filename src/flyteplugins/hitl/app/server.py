@@ -69,7 +69,7 @@ class Connection(HttpToolsProtocol):
     uvicorn itself only limits how long a connection is idle after a reply, and accepts headers of any size.
     """
 
-    active_at = 0.0
+    active_at = made_at = 0.0
     _head_bytes = 0
     _parsed_bytes = 0  # One read may bring the end of a long head, and reset `_head_bytes`.
     _head_parts = 0.0
@@ -77,7 +77,7 @@ class Connection(HttpToolsProtocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self.active_at = time.monotonic()
+        self.active_at = self.made_at = time.monotonic()
         transport.max_size = _READ_BYTES  # type: ignore[attr-defined]
         with suppress(AttributeError, OSError):  # Not all systems have this option.
             # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
@@ -203,7 +203,12 @@ class Connection(HttpToolsProtocol):
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
         silent = [each for each in others if each.is_waiting() and not each.is_gone()]
         counts = Counter(each.owner() for each in silent)
-        min(silent, default=self, key=lambda each: (-counts[each.owner()], each.active_at)).transport.abort()
+
+        def rank(each: Connection) -> tuple[int, float]:
+            # Without an owner, the oldest goes first. Anyone could keep theirs active to push out a new one.
+            return -counts[each.owner()], each.active_at if each.owner() else each.made_at
+
+        min(silent, default=self, key=rank).transport.abort()
 
 
 @cache
@@ -309,6 +314,8 @@ class _StandaloneServer(_Server):
             logger.error("%s The app keeps running and tries again with each request.", error)
         else:
             logger.info("The app shows the questions in %s.", service.store.url)
+            with suppress(HitlError):  # An inbox doesn't wait long enough to measure a slow store's clock.
+                await service.now(is_required=True)
 
 
 class EmbeddedServer(_Server):

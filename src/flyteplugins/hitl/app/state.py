@@ -42,6 +42,10 @@ _DEBT_FACTOR = 3  # So a busy owner gets about a third of the time.
 _FREE_DEBT_SECONDS = 6.0  # Three seconds of work without a break.
 _MAX_PAUSE_SECONDS = 5.0
 
+# Requests without credentials get a tenth of the time, because they also hold up a script that runs the app.
+_ANYONE_DEBT_FACTOR = 10
+_ANYONE_FREE_DEBT_SECONDS = 5.0
+
 ANYONE = "anyone"
 """The owner of all requests without valid credentials."""
 
@@ -85,11 +89,14 @@ class Limits:
         self.parsed_file_forms = Slots(2)  # Each is split into as many temporary files as it contains.
         self.readiness: Once[str] = Once()  # Anyone can ask for this check, so simultaneous callers share one.
         self._debts: dict[str, float] = {}  # When each owner will have paid off the time of its turns.
+        self._debt_of_anyone = 0.0  # The same for `ANYONE`, who pays for every turn, even if nobody is waiting.
 
     @asynccontextmanager
     async def metered(self, owner: str, slots: Slots) -> AsyncIterator[None]:
         """Runs a block in a slot, and limits the owner's share of time and memory."""
         async with self.queues.acquire((owner, slots)):
+            if owner == ANYONE:
+                await asyncio.sleep(self._debt_of_anyone - _ANYONE_FREE_DEBT_SECONDS - time.monotonic())
             while self.must_pause(owner):  # noqa: ASYNC110
                 await asyncio.sleep(0.1)
             async with AsyncExitStack() as slot:
@@ -100,7 +107,11 @@ class Limits:
                         yield
                 finally:
                     seconds = time.monotonic() - began  # Not the CPU time, because the app may only get part of a core.
-                    if min(seconds, time.process_time() - used) > _FREE_TURN_SECONDS:
+                    busy = min(seconds, time.process_time() - used)
+                    if owner == ANYONE:
+                        debt = min(_ANYONE_DEBT_FACTOR * busy, _MAX_PAUSE_SECONDS)
+                        self._debt_of_anyone = max(self._debt_of_anyone, began) + debt
+                    if busy > _FREE_TURN_SECONDS:
                         self.charge(owner, seconds)
 
     @contextmanager
