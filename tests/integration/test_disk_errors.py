@@ -226,15 +226,18 @@ async def test_tables_and_local_files_are_shown_without_a_temporary_folder(
     assert event.request_id == before.request_id
 
 
-@pytest.mark.parametrize("code", [errno.ENOSPC, errno.EROFS])
-async def test_a_question_is_found_again_if_no_file_can_be_created(
-    code: int, store: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("call", "code"),
+    [("pathlib.Path.touch", errno.ENOSPC), ("pathlib.Path.touch", errno.EROFS), ("os.fsync", errno.EROFS)],
+)
+async def test_a_question_is_found_again_on_a_full_or_read_only_disk(
+    call: str, code: int, store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(*_: object, **__: object) -> None:
         raise OSError(code, os.strerror(code))
 
     before = await hitl.new_event.aio("shown", data_type=int, show="Notes", idempotency_key="same")
-    monkeypatch.setattr(Path, "touch", fail)
+    monkeypatch.setattr(call, fail)
 
     asking = hitl.new_event.aio("shown", data_type=int, show="Notes", idempotency_key="same")
 

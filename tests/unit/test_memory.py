@@ -1,14 +1,17 @@
-"""When the app collects garbage."""
+"""What keeps the app's memory from growing."""
 
 from __future__ import annotations
 
 import gc
 import itertools
+import sys
 import time
+from pathlib import Path
 
 import pytest
 
 from flyteplugins.hitl._core import memory
+from flyteplugins.hitl._storage.folders import LocalFolder
 
 MB = 1024 * 1024
 
@@ -27,3 +30,15 @@ def test_slow_collections_are_rare(monkeypatch: pytest.MonkeyPatch, seconds: flo
         growth.check()
 
     assert len(collections) == expected
+
+
+@pytest.mark.asyncio
+async def test_looking_for_a_missing_file_does_not_intern_its_name(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`pathlib` interns each part of a path, and Python 3.12 never frees interned strings."""
+    folder, interned = LocalFolder(tmp_path, fsync=False), dict[str, str]()
+    monkeypatch.setattr(sys, "intern", lambda text: interned.setdefault(text, text))
+
+    assert not await folder.is_folder("uploads/made-up")
+    assert "made-up" not in interned

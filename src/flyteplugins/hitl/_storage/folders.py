@@ -135,7 +135,12 @@ class LocalFolder:
         """Makes an existing file durable: its writer may have been killed right after naming it."""
         if self.fsync:
             file = self.root / path
-            _sync_path(file)
+            try:
+                _sync_path(file)
+            except OSError as error:
+                if error.errno != errno.EROFS or self.may_be_lost(path):
+                    raise
+                return  # After a disk error, ext4 becomes read-only, and refuses to sync.
             # After a failed sync, a folder may count as clean. Another name in it gives the disk something to write.
             other_name = _temporary_name(file)
             try:
@@ -166,7 +171,8 @@ class LocalFolder:
 
     async def is_folder(self, path: str) -> bool:
         async with self._lookups.acquire():
-            return await in_daemon_thread(os.path.isdir, self.root / path)  # `Path.is_dir` raises disk errors.
+            # Not `pathlib`, which raises disk errors, and keeps every name in memory on Python 3.12.
+            return await in_daemon_thread(os.path.isdir, f"{self.root}/{path}")
 
     def _sync_names(self, folder: Path) -> None:
         """Makes the names in a folder durable, and on first use also syncs its parents."""

@@ -54,7 +54,11 @@ _REFUSED_READS = 4
 REPLY_SECONDS = 5
 """How long to wait for a small reply, or for the start of a large one. That leaves time for a retry."""
 
-_CLIENT_OPTIONS: dict[str, Any] = {"timeout": f"{REPLY_SECONDS}s", "connect_timeout": "3s"}
+_CLIENT_OPTIONS: dict[str, Any] = {
+    "timeout": f"{REPLY_SECONDS}s",
+    "connect_timeout": "3s",
+    "pool_idle_timeout": "15s",  # If a NAT drops all idle connections, each of them would time out in turn.
+}
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
 _BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one try.
