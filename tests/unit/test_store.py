@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import math
 import resource
 from functools import partial
@@ -34,6 +35,26 @@ from tests.unit.fake_stores import Note, note
 )
 def test_urls_are_shown_without_secrets(url: str, shown: str) -> None:
     assert without_secrets(url) == shown
+
+
+@pytest.mark.asyncio
+async def test_errors_of_google_cloud_storage_do_not_reveal_a_response_path(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its client escapes the slashes and dots of a path."""
+
+    async def fail(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(fail, "127.0.0.1", 0) as server:
+        key = dict.fromkeys(("client_email", "private_key", "private_key_id"), "")
+        address = {"gcs_base_url": f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", "disable_oauth": True}
+        monkeypatch.setenv("GOOGLE_SERVICE_ACCOUNT_KEY", json.dumps(key | address))
+        monkeypatch.setenv("GOOGLE_ALLOW_HTTP", "true")
+        with pytest.raises(StoreUnavailable, match="400 Bad Request") as raised:
+            await Store.at("gs://bucket/hitl").read("responses/origin/rest.capability.json", Note)
+
+    assert "capability" not in str(raised.value)
 
 
 def test_azure_urls_include_the_container() -> None:

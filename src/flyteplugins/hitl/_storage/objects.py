@@ -356,7 +356,9 @@ class Backend:
         if error is None:
             problem = f"no answer within {CALL_SECONDS:g} seconds. {_TRY_AGAIN}"
         else:
-            problem = _explain(error).replace(path, _without_capability(path))
+            problem = _explain(error)
+            if capability := path.removeprefix(_without_capability(path)).removesuffix(".json").strip("."):
+                problem = problem.replace(capability, "…")  # Not the whole path, because a client may have escaped it.
             is_permanent = self.folder is not None and _errno_of(error) not in _TRANSIENT_DISK_ERRORS
             retry_for_seconds = 0.0 if is_permanent else seconds_to_retry(error)
         return StoreUnavailable(f"The store could not {verb} {self.display_path(path)}: {problem}", retry_for_seconds)
