@@ -495,6 +495,11 @@ def test_a_union_with_secrets_needs_a_tag(data_type: Any) -> None:
         AnswerForm(data_type)
 
 
+def test_json_that_would_overflow_a_small_stack_is_rejected() -> None:
+    with pytest.raises(ValueError, match="nested too deeply"):  # Python 3.13 can parse this, but not always write it.
+        read_json('{"a":' * 9_900 + "0" + "}" * 9_900)
+
+
 def test_deep_json_does_not_crash_a_script_with_a_high_recursion_limit() -> None:
     script = f"from {read_json.__module__} import read_json; import sys; sys.setrecursionlimit(10**6)\n"
     script += "read_json('[' * 400_000, max_parts=10**6)"

@@ -92,8 +92,10 @@ def check_json_cost(text: str, max_parts: int) -> None:
     # Counting before parsing, because parsing blocks all threads.
     if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
         raise ValueError(f"it has more than {max_parts:,} values")
-    # Before Python 3.12, the parser crashes the process if a script has raised this limit far enough.
-    if sys.getrecursionlimit() > _SAFE_DEPTH and _depth(text) > _SAFE_DEPTH:
+    # Deep JSON crashes the process if a script has raised the recursion limit far enough. Python 3.12 and later ignore
+    # that limit, and allow more levels than a thread's stack may hold, such as the 2 MiB of `ulimit -s unlimited`.
+    may_crash = sys.version_info >= (3, 12) or sys.getrecursionlimit() > _SAFE_DEPTH
+    if may_crash and _depth(text) > _SAFE_DEPTH:
         raise ValueError("it is nested too deeply")
 
 
