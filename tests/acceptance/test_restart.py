@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import errno
 import signal
-import time
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -43,9 +41,9 @@ def deadline_in(script: RunningScript) -> str:
     )
 
 
-def killed_while_it_waits(run: str, home: Path) -> tuple[Link, str]:
+def killed_while_it_waits(run: str, home: Path, **environment: str) -> tuple[Link, str]:
     """Runs the script until it waits, and kills it. Returns the link, and the line with the deadline."""
-    with restartable(run, home=home) as script:
+    with running_script(RESTARTABLE, run, home=home, environment=environment) as script:
         link, deadline = script.link(), deadline_in(script)
         assert get_status(link)["status"] == "pending"
         script.kill()
@@ -80,16 +78,7 @@ class Stranger(BaseHTTPRequestHandler):
 
 @contextmanager
 def stranger_on(port: int) -> Iterator[None]:
-    for _ in range(100):  # On a busy machine, the port may not be free right after the kill.
-        try:
-            server = ThreadingHTTPServer((LOOPBACK, port), Stranger)
-            break
-        except OSError as error:
-            if error.errno != errno.EADDRINUSE:
-                raise
-        time.sleep(0.7)
-    else:
-        pytest.fail(f"Port {port} is still in use.")
+    server = ThreadingHTTPServer((LOOPBACK, port), Stranger)
     thread = Thread(target=server.serve_forever)
     thread.start()
     try:
@@ -101,7 +90,7 @@ def stranger_on(port: int) -> Iterator[None]:
 
 
 def test_a_restarted_script_uses_another_port_if_its_port_is_taken(run: str, tmp_path: Path) -> None:
-    link, deadline = killed_while_it_waits(run, tmp_path)
+    link, deadline = killed_while_it_waits(run, tmp_path, FLYTE_HITL_KEEP_PORT="false")  # Or nobody could take it.
     with stranger_on(link.port), restartable(run, home=tmp_path) as again:
         moved = again.link()
         assert moved.port != link.port

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
@@ -20,9 +21,8 @@ async def test_requests_without_credentials_get_a_tenth_of_the_time(
         nonlocal now
         now += max(0, seconds)
 
-    clock = type("Clock", (), {"monotonic": lambda: now, "process_time": lambda: now})
-    monkeypatch.setattr(state, "time", clock)
-    monkeypatch.setattr(asyncio, "sleep", sleep)
+    monkeypatch.setattr(state, "time", SimpleNamespace(monotonic=lambda: now, process_time=lambda: now))
+    monkeypatch.setattr(state, "asyncio", SimpleNamespace(sleep=sleep, Event=asyncio.Event))
     limits = state.Limits()
 
     for _ in range(200):
