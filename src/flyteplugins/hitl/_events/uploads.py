@@ -8,7 +8,7 @@ import re
 import secrets
 import unicodedata
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, aclosing, nullcontext
 from dataclasses import replace
 from itertools import islice
 from tempfile import SpooledTemporaryFile
@@ -78,7 +78,7 @@ class Uploads:
                     yield chunk
 
         upload_id = base32(secrets.token_bytes(16))
-        async with aclosing(_in_parts(counted(), request_id, self._store)) as parts:
+        async with AsyncExitStack() as at_end, aclosing(_in_parts(counted(), request_id, self._store, at_end)) as parts:
             await self._objects.put_stream(_content_path(request_id, upload_id), parts)
         record = UploadRecord(
             nonce=new_nonce(),
@@ -226,10 +226,12 @@ async def _peek(chunks: AsyncIterable[bytes]) -> tuple[bytes, AsyncIterable[byte
     return first[:_HEAD_BYTES], whole()
 
 
-async def _in_parts(chunks: AsyncIterable[bytes], request_id: str, store: Store) -> AsyncGenerator[bytes, None]:
+async def _in_parts(
+    chunks: AsyncIterable[bytes], request_id: str, store: Store, at_end: AsyncExitStack
+) -> AsyncGenerator[bytes, None]:
     """Regroups the bytes into parts, with only a few parts of all uploads in memory. Requests take turns.
 
-    An incomplete part waits on disk, so slow clients take no memory from the others.
+    An incomplete part waits on disk, so slow clients take no memory from the others. `at_end` releases the last slot.
     """
     with SpooledTemporaryFile(max_size=_IN_MEMORY_BYTES) as part:
         async for chunk in chunks:
@@ -241,11 +243,12 @@ async def _in_parts(chunks: AsyncIterable[bytes], request_id: str, store: Store)
                     yield await in_thread(_take_all, part)
                     yield b""  # The store asks for more only after it has the part.
                 await in_thread(part.write, chunk[room:])
-        async with _upload_slots.acquire(request_id):
-            await store.backend.check_room(f"uploads/{request_id}")
-            if part.tell():
-                yield await in_thread(_take_all, part)
-                yield b""  # Otherwise, the store keeps the part in memory until it's done.
+        # A bucket only gets the last part after this generator has ended, and it's in memory until then.
+        await at_end.enter_async_context(_upload_slots.acquire(request_id))
+        await store.backend.check_room(f"uploads/{request_id}")
+        if part.tell():
+            yield await in_thread(_take_all, part)
+            yield b""  # Otherwise, the store keeps the part in memory until it's done.
 
 
 def _take_all(file: SpooledTemporaryFile[bytes]) -> bytes:
