@@ -92,10 +92,10 @@ def check_json_cost(text: str, max_parts: int) -> None:
     # Counting before parsing, because parsing blocks all threads.
     if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
         raise ValueError(f"it has more than {max_parts:,} values")
-    # Deep JSON crashes the process if a script has raised the recursion limit far enough. Python 3.12 and later ignore
-    # that limit, and allow more levels than a thread's stack may hold, such as the 2 MiB of `ulimit -s unlimited`.
+    # Deep JSON can overflow a thread's stack: on Python 3.12 and later if the stack is small, and on older versions if
+    # a script has raised the recursion limit.
     may_crash = sys.version_info >= (3, 12) or sys.getrecursionlimit() > _SAFE_DEPTH
-    if may_crash and _depth(text) > _SAFE_DEPTH:
+    if may_crash and text.count("[") + text.count("{") > _SAFE_DEPTH and _depth(text) > _SAFE_DEPTH:
         raise ValueError("it is nested too deeply")
 
 
@@ -427,7 +427,9 @@ def check_text(node: Node, text: str) -> None:
         BodyTooLarge: Matching other patterns takes too long.
     """
     shortest = node.get("minLength", 0)
-    longest = node.get("maxLength", _MAX_MATCHED_CHARACTERS if "pattern" in node else len(text))
+    # The workflow parses most formats. For a `ZoneInfo`, it needs a thousand times the text's size in memory.
+    is_parsed = "pattern" in node or node.get("format") not in (None, "password", "binary", "base64", "base64url")
+    longest = node.get("maxLength", _MAX_MATCHED_CHARACTERS if is_parsed else len(text))
     problems = []
     if len(text) < shortest:
         unit = "character" if shortest == 1 else "characters"
@@ -436,6 +438,8 @@ def check_text(node: Node, text: str) -> None:
         problems.append(too_long("The text", len(text), longest))
     elif "pattern" in node and not _matches(node, text):
         problems.append(f"It must match {node['pattern']}")
+    elif node.get("format") == "fraction" and re.search(r"[eE][+-]?[\d_]{5}", text):
+        problems.append("The exponent is too large.")  # Before 2.14, pydantic would compute the number.
     if problems:
         raise InvalidValue(*problems)
 
