@@ -17,9 +17,11 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import timedelta
+from fractions import Fraction
 from pathlib import Path
 from typing import Annotated, Any, Literal
 from urllib.parse import urlencode, urlsplit
+from zoneinfo import ZoneInfo
 
 import httpx
 import pandas as pd
@@ -466,6 +468,18 @@ def test_value_that_is_slow_to_validate_is_rejected(site: Site, data_type: Any, 
     parse_problem(site.send_json(site.ask(data_type), value), 422)
 
 
+@pytest.mark.parametrize(
+    ("data_type", "value"), [(ZoneInfo, "a/" * 60_000), (Fraction, "1e999999999")], ids=["time zone", "fraction"]
+)
+def test_text_that_is_costly_to_parse_does_not_reach_the_workflow(site: Site, data_type: Any, value: str) -> None:
+    assert site.send_json(site.ask(data_type), value).status_code == 422
+
+
+def test_form_that_was_cut_off_while_loading_is_not_accepted(site: Site) -> None:
+    html = site.client.get(site.ask(str, initial="Pay 100 only if it works").form_url).text
+    assert site.client.post("/submit", data=Page(html[: html.index(" only if")] + "</textarea>").fields).is_client_error
+
+
 def test_text_that_matches_a_python_pattern_goes_to_the_workflow(site: Site) -> None:
     assert site.send_json(site.ask(Patterned), {"code": "aaa"}).status_code == 202
 
@@ -486,6 +500,18 @@ def test_stalled_uploads_use_little_memory(s3_server: RunningStore, tmp_path: Pa
             silent.enter_context(begun_upload(site, link, 7 * MB))
         assert site.client.get("/ready").status_code == 200
         assert memory_of(site) - before < 100 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_uploads_that_wait_for_a_slow_bucket_use_little_memory(broken: FaultySite) -> None:
+    link = broken.site.ask(File)
+    before = reset_peak_memory(broken.site)
+    broken.proxy.fail(matching("PUT", "partNumber"), Fault.delay(1), times=ALWAYS)
+    address = f"{broken.site.url}/upload/{link.request_id}?token={link.token}"
+    with ThreadPoolExecutor(24) as threads:
+        replies = threads.map(lambda _: httpx.post(address, content=bytes(7 * MB), timeout=100), range(24))
+        assert {reply.status_code for reply in replies} == {201}
+    assert memory_of(broken.site) - before < 100 * MB
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")

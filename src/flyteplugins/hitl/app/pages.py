@@ -89,6 +89,7 @@ async def _with_value(pending_answers: PendingAnswers, check: Check) -> Check:
 async def edit(http_request: HttpRequest) -> HttpResponse:
     """Returns the form with the typed entries after adding, removing or moving a row. Stores nothing."""
     body = await read_form_as(EditForm, http_request)
+    http_request.state.attempt = FormAttempt(body=body)
     request = await state_of(http_request).service.authorized_request(body.request_id, body.page_credentials)
     typed = body
     if body.action is not None:

@@ -177,8 +177,10 @@ class Connection(HttpToolsProtocol):
         return {} if self._has_replied() else self.cycle.scope["state"]
 
     def owner(self) -> str | None:
-        """The owner of the current request, once a route has admitted it."""
-        return self._request_state().get("owner")
+        """The owner of the current request, from when a route admits it until its reply is sent."""
+        cycle: RequestResponseCycle | None = self.cycle
+        state = cycle.scope["state"] if cycle and self.transport.get_write_buffer_size() else self._request_state()
+        return state.get("last_owner")
 
     def is_waiting(self) -> bool:
         """Whether the client has to act next: to send its request, or to read the reply."""
@@ -205,7 +207,7 @@ class Connection(HttpToolsProtocol):
         counts = Counter(each.owner() for each in silent)
 
         def rank(each: Connection) -> tuple[int, float]:
-            # Without an owner, the oldest goes first. Anyone could keep theirs active to push out a new one.
+            # Without an owner, the oldest goes first. Otherwise, anyone could stay active to push out new ones.
             return -counts[each.owner()], each.active_at if each.owner() else each.made_at
 
         min(silent, default=self, key=rank).transport.abort()
@@ -314,7 +316,7 @@ class _StandaloneServer(_Server):
             logger.error("%s The app keeps running and tries again with each request.", error)
         else:
             logger.info("The app shows the questions in %s.", service.store.url)
-            with suppress(HitlError):  # An inbox doesn't wait long enough to measure a slow store's clock.
+            with suppress(HitlError):  # Sync the clock now, because an inbox gives up too soon on a slow store.
                 await service.now(is_required=True)
 
 

@@ -89,14 +89,14 @@ class Limits:
         self.parsed_file_forms = Slots(2)  # Each is split into as many temporary files as it contains.
         self.readiness: Once[str] = Once()  # Anyone can ask for this check, so simultaneous callers share one.
         self._debts: dict[str, float] = {}  # When each owner will have paid off the time of its turns.
-        self._debt_of_anyone = 0.0  # The same for `ANYONE`, who pays for every turn, even if nobody is waiting.
+        self._anyone_paid_at = 0.0  # The same for `ANYONE`, who pays for every turn, even if nobody is waiting.
 
     @asynccontextmanager
     async def metered(self, owner: str, slots: Slots) -> AsyncIterator[None]:
         """Runs a block in a slot, and limits the owner's share of time and memory."""
         async with self.queues.acquire((owner, slots)):
             if owner == ANYONE:
-                await asyncio.sleep(self._debt_of_anyone - _ANYONE_FREE_DEBT_SECONDS - time.monotonic())
+                await asyncio.sleep(self._anyone_paid_at - _ANYONE_FREE_DEBT_SECONDS - time.monotonic())
             while self.must_pause(owner):  # noqa: ASYNC110
                 await asyncio.sleep(0.1)
             async with AsyncExitStack() as slot:
@@ -110,7 +110,7 @@ class Limits:
                     busy = min(seconds, time.process_time() - used)
                     if owner == ANYONE:
                         debt = min(_ANYONE_DEBT_FACTOR * busy, _MAX_PAUSE_SECONDS)
-                        self._debt_of_anyone = max(self._debt_of_anyone, began) + debt
+                        self._anyone_paid_at = max(self._anyone_paid_at, began) + debt
                     if busy > _FREE_TURN_SECONDS:
                         self.charge(owner, seconds)
 
@@ -254,7 +254,8 @@ def admit(connection: HTTPConnection, owner: str) -> None:
     limits = state_of(connection).limits
     if limits.requests[owner] >= max(_MIN_REQUESTS, 2 * (limits.max_requests - limits.requests.total())):
         raise TooManyRequests("The app is busy with too many requests like this one. Try again in a moment.")
-    connection.state.owner = owner
+    # A long reply is sent after `release`, and its connection must keep its owner until then.
+    connection.state.owner = connection.state.last_owner = owner
     limits.requests[owner] += 1
 
     def release() -> None:
