@@ -90,7 +90,8 @@ def stranger_on(port: int) -> Iterator[None]:
 
 
 def test_a_restarted_script_uses_another_port_if_its_port_is_taken(run: str, tmp_path: Path) -> None:
-    link, deadline = killed_while_it_waits(run, tmp_path, FLYTE_HITL_KEEP_PORT="false")  # Or nobody could take it.
+    # Otherwise, a keeper holds the port.
+    link, deadline = killed_while_it_waits(run, tmp_path, FLYTE_HITL_KEEP_PORT="false")
     with stranger_on(link.port), restartable(run, home=tmp_path) as again:
         moved = again.link()
         assert moved.port != link.port

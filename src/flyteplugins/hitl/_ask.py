@@ -200,7 +200,7 @@ async def choose(
         prompt: The message on the form, in Markdown.
         options: The options: a list, an `Enum`, or a dict from label to value.
         name: The name of the event.
-        **more: See `new_event`.
+        **more: See `new_event`. `validate` and `on_timeout` use the options, not their labels.
 
     Returns:
         The chosen option: the same object that you passed in.
@@ -238,7 +238,7 @@ async def choose_several(
         name: The name of the event.
         at_least: The minimum number of options to pick.
         at_most: The maximum number of options to pick. `None` means all of them.
-        **more: See `new_event`.
+        **more: See `new_event`. `validate` and `on_timeout` use the options, not their labels.
 
     Returns:
         The chosen options, in the order in which you passed them.
@@ -334,7 +334,7 @@ def _label(option: Any) -> str:
 
 
 def _translate_labels(options: AskOptions, by_label: Mapping[str, Any], *, several: bool) -> AskOptions:
-    """The form only knows the labels, but `on_timeout` and `validate` work with the values behind them."""
+    """Adapts `on_timeout` and `validate`, which use values, to a form that only knows labels."""
     from ._workflow.requests import validate_callback
 
     options = _with_fallback_label(options, by_label, several=several)

@@ -132,7 +132,7 @@ async def wait_or_close(event: Event[T]) -> T:
 
 
 class EventOptions(TypedDict, total=False):
-    """The options of `new_event` that every function that asks passes on."""
+    """The `new_event` options shared by `requires_approval` and the functions that ask."""
 
     timeout_seconds: Duration | None
     poll_interval_seconds: Duration

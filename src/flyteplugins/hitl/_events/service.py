@@ -107,7 +107,10 @@ class Service:
         links = await self.links()
         if self.store.backend.folder is not None and not await self.store.exists(SIGNING_KEY_PATH):
             # Its disk may be unmounted for a moment. A new key would break all links once it's back.
-            raise StoreUnavailable(f"The store {self.store.url} suddenly seems empty. Check that its disk is mounted.")
+            raise StoreUnavailable(
+                f"The store {self.store.url} suddenly seems empty. Check that its disk is mounted. If you emptied it, "
+                "restart the app."
+            )
         key = await signing_key(self.store)
         if not links.is_signed_with(key.secret):
             self._links = Once()

@@ -136,7 +136,7 @@ class ChoiceType(FieldType):
         if isinstance(value, str):
             return self.parse_choice(value)
         if isinstance(value, (int, float)) and str(value) in self.positions:
-            raise InvalidValue(f'This choice is text, not a number. Write it as "{value}".')
+            raise InvalidValue(f'This choice is text. Write it as "{value}", with quotes.')
         raise InvalidValue(self._not_one_of(describe(value)))
 
     def is_blank(self, value: JsonValue) -> bool:

@@ -57,7 +57,7 @@ REPLY_SECONDS = 5
 _CLIENT_OPTIONS: dict[str, Any] = {
     "timeout": f"{REPLY_SECONDS}s",
     "connect_timeout": "3s",
-    "pool_idle_timeout": "15s",  # If a NAT drops all idle connections, each of them would time out in turn.
+    "pool_idle_timeout": "15s",  # A NAT may drop idle connections, and each would then cost a timeout.
 }
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
@@ -357,7 +357,7 @@ class Backend:
             problem = f"no answer within {CALL_SECONDS:g} seconds. {_TRY_AGAIN}"
         else:
             problem = _explain(error)
-            if capability := path.removeprefix(_without_capability(path)).removesuffix(".json").strip("."):
+            if path.startswith("responses/") and (capability := path.removesuffix(".json").partition(".")[2]):
                 problem = problem.replace(capability, "…")  # Not the whole path, because a client may have escaped it.
             is_permanent = self.folder is not None and _errno_of(error) not in _TRANSIENT_DISK_ERRORS
             retry_for_seconds = 0.0 if is_permanent else seconds_to_retry(error)
