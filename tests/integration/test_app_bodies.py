@@ -13,7 +13,7 @@ import pytest
 from flyte.io import File
 from typing_extensions import NotRequired, TypedDict
 
-from tests.support.pages import Pair, form_pairs, parse_page, parse_problem
+from tests.support.pages import Page, Pair, form_pairs, parse_page, parse_problem
 from tests.support.sites import MAX_BODY_BYTES, Question, Site
 
 
@@ -267,3 +267,8 @@ def test_invalid_utf8_is_rejected(site: Site) -> None:
 
 def test_name_that_is_not_valid_unicode_is_rejected(site: Site) -> None:
     parse_problem(site.send_json(site.ask(dict[str, int]), r'{"\ud800": 1}'), 422)
+
+
+def test_form_that_was_cut_off_while_loading_is_not_accepted(site: Site) -> None:
+    html = site.client.get(site.ask(str, initial="Pay 100 only if it works").form_url).text
+    assert site.client.post("/submit", data=Page(html[: html.index(" only if")] + "</textarea>").fields).is_client_error

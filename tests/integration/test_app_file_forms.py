@@ -206,3 +206,14 @@ def test_incomplete_forms_leave_no_temporary_files(site: Site) -> None:
         assert site.client.post("/submit", params=query, content=body, headers=headers).status_code == 400
 
     assert len([*files.iterdir()]) < before + 5
+
+
+def test_adding_a_row_during_an_outage_never_sends_the_form(broken: FaultySite) -> None:
+    link = broken.site.ask(list[File])
+    fields = {"request_id": link.request_id, "token": link.token, "comment": "unfinished", "action": "add:value"}
+    broken.proxy.fail(matching("GET", "responses/"), Fault.status(503), times=ALWAYS)
+    page = Page(broken.site.client.post("/edit", params=fields, data=fields, files={"value": b"x"}).text)
+    broken.proxy.clear()
+
+    assert str(page.find("form")[0]["action"]).partition("?")[0].endswith("edit")
+    assert "unfinished" in broken.site.client.post("/edit", data=page.fields).text

@@ -475,11 +475,6 @@ def test_text_that_is_costly_to_parse_does_not_reach_the_workflow(site: Site, da
     assert site.send_json(site.ask(data_type), value).status_code == 422
 
 
-def test_form_that_was_cut_off_while_loading_is_not_accepted(site: Site) -> None:
-    html = site.client.get(site.ask(str, initial="Pay 100 only if it works").form_url).text
-    assert site.client.post("/submit", data=Page(html[: html.index(" only if")] + "</textarea>").fields).is_client_error
-
-
 def test_text_that_matches_a_python_pattern_goes_to_the_workflow(site: Site) -> None:
     assert site.send_json(site.ask(Patterned), {"code": "aaa"}).status_code == 202
 
@@ -683,17 +678,6 @@ def test_headers_that_are_slow_to_parse_are_rejected(site: Site, options: str, p
     body = f'--b\r\nContent-Disposition: form-data; name="value"{parameters}\r\n\r\n\r\n' * 50 + "--b--\r\n"
     headers = {"Content-Type": f"multipart/form-data; boundary=b{options}"}
     assert site.client.post("/submit", content=body, headers=headers).status_code == 400
-
-
-def test_adding_a_row_during_an_outage_never_sends_the_form(broken: FaultySite) -> None:
-    link = broken.site.ask(list[File])
-    fields = {"request_id": link.request_id, "token": link.token, "comment": "unfinished", "action": "add:value"}
-    broken.proxy.fail(matching("GET", "responses/"), Fault.status(503), times=ALWAYS)
-    page = Page(broken.site.client.post("/edit", params=fields, data=fields, files={"value": b"x"}).text)
-    broken.proxy.clear()
-
-    assert str(page.find("form")[0]["action"]).partition("?")[0].endswith("edit")
-    assert "unfinished" in broken.site.client.post("/edit", data=page.fields).text
 
 
 def test_bad_requests_are_not_logged(site: Site) -> None:
