@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import httpx
@@ -269,6 +270,14 @@ def test_long_page_only_links_to_further_attachments(site: Site) -> None:
     assert page.text.count('<pre class="shown-text"') == 20
     assert page.text.count("This page is already too long.") == 10
     assert page.text.count(" download=") == 30
+
+
+def test_empty_cells_count_toward_the_length_of_a_page(site: Site, tmp_path: Path) -> None:
+    (file := tmp_path / "empty.csv").write_text("x," * 99 + "x" + "\n" * 200)
+
+    page = site.client.get(asked(site, *[file] * 8).form_url)
+
+    assert "This page is already too long." in page.text
 
 
 def test_unknown_kind_of_attachment_can_be_downloaded(site: Site) -> None:

@@ -82,6 +82,7 @@ class AttachmentView:
 _PREVIEW_BYTES = 1024 * 1024  # Four times the size of the previews that this version stores.
 _PAGE_SECONDS = 1.5  # Of CPU time, because even short Markdown can be slow to render.
 _PAGE_BYTES = 2 * 1024 * 1024  # Rendering more would delay other requests by half a second.
+_CELL_BYTES = 20  # For its markup. Even an empty cell takes 77 characters.
 _READS_AT_ONCE = 8
 
 _TITLES = {
@@ -126,6 +127,8 @@ async def load_attachments(connection: HTTPConnection, request: Request, token: 
             if attachment.kind in _PARSERS and preview is not None and problem is None:
                 content, seconds = await in_thread(_parse, attachment.kind, preview)
                 seconds_left -= seconds
+                if attachment.kind == "table":
+                    bytes_left -= _CELL_BYTES * sum(map(len, content["rows"]))
                 bytes_left = bytes_left if seconds_left > 0 else -1
             files = tuple(
                 FileView(
