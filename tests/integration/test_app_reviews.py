@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from datetime import datetime, timezone
 from typing import Annotated, Any, Literal
@@ -58,6 +59,12 @@ def pass_deadline(link: Question) -> None:
     deadline = link.deadline
     assert deadline is not None
     time.sleep(max(0.0, (deadline - datetime.now(timezone.utc)).total_seconds()) + 0.01)
+
+
+def test_a_deeply_nested_item_is_shown_as_text(site: Site) -> None:
+    text = "[" * 200 + "]" * 200
+    link = ask(site, items=[json.loads(text)])
+    assert text in site.client.get(link.form_url).text
 
 
 def test_saved_decisions_become_the_answer(site: Site) -> None:

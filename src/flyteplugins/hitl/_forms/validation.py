@@ -95,7 +95,7 @@ def check_json_cost(text: str, max_parts: int) -> None:
     # Deep JSON can overflow a thread's stack: on Python 3.12 and later if the stack is small, and on older versions if
     # a script has raised the recursion limit.
     may_crash = sys.version_info >= (3, 12) or sys.getrecursionlimit() > _SAFE_DEPTH
-    if may_crash and text.count("[") + text.count("{") > _SAFE_DEPTH and _depth(text) > _SAFE_DEPTH:
+    if may_crash and text.count("[") + text.count("{") > _SAFE_DEPTH and json_depth(text) > _SAFE_DEPTH:
         raise ValueError("it is nested too deeply")
 
 
@@ -103,7 +103,8 @@ def _count_separators(text: str) -> int:
     return text.count(",") + text.count("[") + text.count("{")
 
 
-def _depth(text: str) -> int:
+def json_depth(text: str) -> int:
+    """Counts the levels of nested arrays and objects, without parsing them."""
     brackets = re.sub(r"[^][{}]+", "", _without_strings(text))
     return max(accumulate(1 if each in "[{" else -1 for each in brackets), default=0)
 

@@ -40,7 +40,7 @@ from .._forms.frames import FrameSpec, FrameTable, frame_spec, is_frame_type
 from .._forms.naive_datetimes import with_naive_datetimes
 from .._forms.python_values import as_python, is_missing, without_gaps
 from .._forms.stable import with_sorted_sets
-from .._forms.validation import ROOT, InvalidValue
+from .._forms.validation import ROOT, InvalidValue, json_depth
 from .._storage.blobs import Blobs
 from .._storage.records import (
     Fallback,
@@ -594,6 +594,9 @@ def _validate_seconds(parameter: str, value: object) -> float:
 
 MAX_ITEM_CHARACTERS = 50_000
 
+_MAX_ITEM_DEPTH = 100
+"""Deeper items are shown as JSON text. Pydantic writes up to 255 levels, but only reads 200."""
+
 
 async def ask_for_review(
     items: Iterable[Any],
@@ -739,7 +742,7 @@ def _item_as_json(item: Any, number: int) -> JsonValue:
         raise InvalidParameter(
             f"`items[{number}]` has {len(text):,} characters. The limit is {MAX_ITEM_CHARACTERS:,}. Shorten it."
         )
-    return value
+    return text if json_depth(text) > _MAX_ITEM_DEPTH else value
 
 
 def _fallback(value: Any) -> Any:
