@@ -27,13 +27,13 @@ from tests.support.time_limits import shorten
 pytestmark = pytest.mark.slow
 
 SCRIPT = """
-import os, resource, sys
+import contextlib, os, resource, sys
 from tests.support.sites import local_app
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
 
-with local_app(sys.argv[1]) as app:
-    print(app.port, flush=True)
+with contextlib.ExitStack() as apps:
+    print([apps.enter_context(local_app(store)).port for store in sys.argv[1:]][-1], flush=True)
     sys.stdin.readline()
     print(len(os.listdir("/proc/self/fd")), flush=True)
 """
@@ -60,12 +60,20 @@ def reply_to(app: LocalApp, sent: bytes) -> bytes:
 
 
 @contextmanager
-def running_script(store: Path) -> Iterator[tuple[subprocess.Popen[str], int]]:
-    """Runs `SCRIPT`, and yields its process and the port of its app."""
-    command, pipe = [sys.executable, "-c", SCRIPT, str(store)], subprocess.PIPE
+def running_script(*stores: Path) -> Iterator[tuple[subprocess.Popen[str], int]]:
+    """Runs `SCRIPT` with an app for each store, and yields its process and the port of its last app."""
+    command, pipe = [sys.executable, "-c", SCRIPT, *map(str, stores)], subprocess.PIPE
     with subprocess.Popen(command, text=True, stdin=pipe, stdout=pipe, stderr=pipe) as script:
         assert script.stdout is not None
-        yield script, int(script.stdout.readline())
+        try:
+            yield script, int(script.stdout.readline())
+        finally:
+            script.kill()
+
+
+def form_post(body: bytes) -> bytes:
+    headers = b"Accept: application/json\r\nContent-Type: application/x-www-form-urlencoded"
+    return b"POST /submit HTTP/1.1\r\n%b\r\nContent-Length: %d\r\n\r\n%b" % (headers, len(body), body)
 
 
 def test_connections_that_were_reset_do_not_stay_in_memory(app: LocalApp) -> None:
@@ -95,6 +103,32 @@ def test_silent_connections_do_not_use_up_files_or_block_others(tmp_path: Path) 
         printed, logged = script.communicate("\n", timeout=60)
     assert int(printed) < 200
     assert len(logged.splitlines()) <= 1
+
+
+def test_requests_without_credentials_do_not_take_all_connections_of_a_second_app(tmp_path: Path) -> None:
+    with running_script(tmp_path / "a", tmp_path / "b") as (_, port), ExitStack() as stack:
+        assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
+        for size in [500_000] * 4 + [60_000] * 60:  # These are slow to parse, so they have to wait for their turn.
+            with suppress(ConnectionError):
+                stack.enter_context(connected(port)).sendall(form_post(b"request_id=x&value=" + b"%" * size))
+            time.sleep(0.02)
+        assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="counts the open files of another process")
+def test_unread_replies_without_credentials_take_few_temporary_files(tmp_path: Path) -> None:
+    sent = form_post(b"&".join(b"%d%b=1" % (number, b"\x01" * 1000) for number in range(10)))  # The error is long.
+    with running_script(tmp_path) as (script, port), ExitStack() as stack:
+        for _ in range(40):
+            client = stack.enter_context(socket.socket())
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
+            client.connect(("127.0.0.1", port))
+            for _ in range(2):  # The first reply fits into the buffers.
+                client.sendall(sent)
+                time.sleep(0.05)
+        files = [each.readlink().name for each in Path(f"/proc/{script.pid}/fd").iterdir()]
+    assert sum(name.endswith("(deleted)") for name in files) <= 8
 
 
 def test_connections_that_stay_active_do_not_push_out_a_new_one(tmp_path: Path) -> None:

@@ -25,7 +25,7 @@ from ..errors import TooManyRequests
 from . import api, files, inbox, pages, reviews
 from .problems import ERROR_RESPONSE, ErrorsMiddleware, problem_schemas
 from .rendering import StaticFiles
-from .state import ANYONE, EXIT_STACK, HEAD_ONLY, AppState, release_disk, reserve_disk
+from .state import ANYONE, EXIT_STACK, HEAD_ONLY, AppState, check_open_files, release_disk, reserve_disk
 
 _DESCRIPTION = """
 Answers the questions of workflows. Each question has a `request_id`. To see or answer it, send the token of its link or
@@ -194,6 +194,7 @@ class BufferingMiddleware:
     async def _keep(self, connection: HTTPConnection, body: bytes) -> IO[bytes] | None:
         """Keeps a long reply on disk, or else in memory. Returns `None` if its owner has no room in either."""
         with suppress(OSError, TooManyRequests):
+            check_open_files(connection)
             await reserve_disk(connection, len(body))
             return await in_thread(_temporary_file, body)
         owner = getattr(connection.state, "owner", ANYONE)

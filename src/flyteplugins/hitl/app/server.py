@@ -38,7 +38,7 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import Proofs, max_connections, running_servers
+from .state import ANYONE, Proofs, max_connections, running_servers
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -201,16 +201,17 @@ class Connection(HttpToolsProtocol):
         self._check = self.loop.call_later(SILENT_SECONDS, self._abort_if_silent)
 
     def _make_room(self) -> None:
+        """Closes a connection that is silent or has no credentials, or else this one."""
         _warn_of_many_connections()
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
-        silent = [each for each in others if each.is_waiting() and not each.is_gone()]
-        counts = Counter(each.owner() for each in silent)
+        closable = [each for each in others if (each.is_waiting() or each.owner() == ANYONE) and not each.is_gone()]
+        counts = Counter(each.owner() for each in closable)
 
         def rank(each: Connection) -> tuple[int, float]:
             # Without an owner, the oldest goes first. Otherwise, anyone could stay active to push out new ones.
             return -counts[each.owner()], each.active_at if each.owner() else each.made_at
 
-        min(silent, default=self, key=rank).transport.abort()
+        min(closable, default=self, key=rank).transport.abort()
 
 
 @cache
@@ -271,8 +272,8 @@ class _Server(uvicorn.Server):
         # Another app may have started, which makes this one's share smaller.
         if (excess := len(self.server_state.connections) - max_connections()) > 0:
             ours = (each for each in self.server_state.connections if isinstance(each, Connection))
-            silent = [each for each in ours if each.is_waiting() and each.owner() is None]
-            for each in sorted(silent, key=lambda each: each.active_at)[:excess]:
+            closable = [each for each in ours if each.owner() == ANYONE or (each.is_waiting() and each.owner() is None)]
+            for each in sorted(closable, key=lambda each: each.active_at)[:excess]:
                 each.transport.abort()
         # Without requests, it's the script around the app that needs more memory.
         self._growth.check(

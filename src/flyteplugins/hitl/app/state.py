@@ -75,7 +75,6 @@ class Limits:
 
     def __init__(self) -> None:
         self.requests: Counter[str] = Counter()  # Running requests, by owner.
-        self.max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
         self.disk: dict[int, tuple[str, int]] = {}  # The owner and size of temporary files, by request.
         self.file_forms = Slots(4)  # Each takes up to `max_upload_bytes` on disk.
         self.queues = Slots(2 * _MAX_CONNECTIONS)  # Enough for everyone. Owners pause here, without blocking others.
@@ -252,7 +251,8 @@ def admit(connection: HTTPConnection, owner: str) -> None:
     if hasattr(connection.state, "owner"):
         return
     limits = state_of(connection).limits
-    if limits.requests[owner] >= max(_MIN_REQUESTS, 2 * (limits.max_requests - limits.requests.total())):
+    max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
+    if limits.requests[owner] >= max(_MIN_REQUESTS, 2 * (max_requests - limits.requests.total())):
         raise TooManyRequests("The app is busy with too many requests like this one. Try again in a moment.")
     # A long reply is sent after `release`, and its connection must keep its owner until then.
     connection.state.owner = connection.state.last_owner = owner
