@@ -701,14 +701,33 @@ def test_form_cannot_open_most_of_the_files_that_the_app_may_have(site: Site) ->
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="has no inodes")
-def test_one_question_cannot_use_up_the_inodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    blocks, inodes = 10**9, 100
-    disk = os.statvfs_result((4096, 4096, blocks, blocks, blocks, inodes, inodes, inodes, 0, 255))
+@pytest.mark.parametrize(("free", "status"), [(100, 429), (-1, 201)], ids=["few left", "no limit, as on CephFS"])
+def test_one_question_cannot_use_up_the_inodes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, free: int, status: int
+) -> None:
+    blocks = 10**9
+    disk = os.statvfs_result((4096, 4096, blocks, blocks, blocks, 100, free, free, 0, 255))
     monkeypatch.setattr(os, "statvfs", lambda _: disk)
     with local_app(str(tmp_path / "store")) as app:
         link = app.ask(File)
         address = f"{app.endpoint}/upload/{link.request_id}?token={link.token}"
-        assert [httpx.post(address, content=bytes(size), timeout=60).status_code for size in (5 * MB, 0)] == [201, 429]
+        replies = [httpx.post(address, content=bytes(size), timeout=60) for size in (5 * MB, 0)]
+    assert [reply.status_code for reply in replies] == [201, status]
+
+
+def test_small_upload_that_hangs_does_not_hold_up_the_next_one(broken: FaultySite) -> None:
+    link = broken.site.ask(File)
+    address = f"/upload/{link.request_id}?token={link.token}"
+    broken.proxy.fail(matching("PUT", "uploads/"), Fault.hang(100))
+    broken.proxy.forget_requests()
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(broken.site.client.post, address, content=b"first")
+        while not any(method == "PUT" and "uploads/" in path for method, path in broken.proxy.requests):
+            time.sleep(0.02)
+        try:
+            assert broken.site.client.post(address, content=b"second", timeout=30).status_code == 201
+        finally:
+            broken.proxy.clear()
 
 
 @pytest.mark.parametrize("encoding", ["json", "data", "files"])

@@ -40,6 +40,7 @@ UNKNOWN_TYPE = "application/octet-stream"
 
 _MAX_RAW_NAME_CHARACTERS = 1_000
 _IN_MEMORY_BYTES = 64 * 1024
+_SMALL_PART_BYTES = 256 * 1024
 
 _upload_slots = Slots(4)
 """Limits the parts of uploads in memory. Each takes up to 25 MB until the store has it."""
@@ -244,11 +245,14 @@ async def _in_parts(
                     yield b""  # The store asks for more only after it has the part.
                 await in_thread(part.write, chunk[room:])
         # A bucket only gets the last part after this generator has ended, and it's in memory until then.
-        await at_end.enter_async_context(_upload_slots.acquire(request_id))
-        await store.backend.check_room(f"uploads/{request_id}")
-        if part.tell():
-            yield await in_thread(_take_all, part)
-            yield b""  # Otherwise, the store keeps the part in memory until it's done.
+        async with AsyncExitStack() as slot:
+            # A small part doesn't keep its slot, because a request that hangs would hold up other uploads.
+            holder = at_end if part.tell() > _SMALL_PART_BYTES else slot
+            await holder.enter_async_context(_upload_slots.acquire(request_id))
+            await store.backend.check_room(f"uploads/{request_id}")
+            if part.tell():
+                yield await in_thread(_take_all, part)
+                yield b""  # Otherwise, the store keeps the part in memory until it's done.
 
 
 def _take_all(file: SpooledTemporaryFile[bytes]) -> bytes:

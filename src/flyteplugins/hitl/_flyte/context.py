@@ -428,7 +428,7 @@ class _LocalContent(list[str]):
             disk = os.statvfs(self._folder)
         except OSError:
             return False
-        return disk.f_bavail * disk.f_frsize > _REPORT_BYTES and (disk.f_favail > 0 or disk.f_files == 0)
+        return disk.f_bavail * disk.f_frsize > _REPORT_BYTES and (disk.f_favail != 0 or disk.f_files == 0)
 
 
 def _protect_report(folder: Path) -> bool:
