@@ -40,7 +40,7 @@ from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_a
 from .inbox import inbox_query
 from .problems import body_schema, wants_json
 from .rendering import markup, rounded
-from .state import RequestByToken, responder_of, state_of
+from .state import RequestByToken, responder_of, state_of, turn
 from .views import access_to, confirmation, problem_views, render_question
 
 router = APIRouter(prefix="/review")
@@ -438,7 +438,8 @@ async def items(
     found: list[ReviewItem] = []
     for first in range(start, min(start + count, review.count), _ITEMS_AT_ONCE):
         for item in await service.review_items.items(review, first, min(_ITEMS_AT_ONCE, count - len(found))):
-            found.append(await in_thread(render, item, start + len(found)))
+            async with turn(http_request, state_of(http_request).limits.pages):  # A form can be as long as a page.
+                found.append(await in_thread(render, item, start + len(found)))
             if was_costly or sum(len(each.html) + len(each.form or "") for each in found) >= _MAX_HTML_CHARACTERS:
                 return ReviewItems(items=found)
     return ReviewItems(items=found)
