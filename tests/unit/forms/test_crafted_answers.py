@@ -500,6 +500,17 @@ def test_json_that_would_overflow_a_small_stack_is_rejected() -> None:
         read_json('{"a":' * 9_900 + "0" + "}" * 9_900)
 
 
+def test_a_long_number_is_rejected_even_if_python_allows_it() -> None:
+    limit = sys.get_int_max_str_digits()
+    sys.set_int_max_str_digits(0)
+    try:
+        with pytest.raises(ValueError, match="more than 4,300 digits"):
+            read_json("9" * 4301)
+        assert read_json(f'"{"9" * 4301}"') == "9" * 4301
+    finally:
+        sys.set_int_max_str_digits(limit)
+
+
 def test_deep_json_does_not_crash_a_script_with_a_high_recursion_limit() -> None:
     script = f"from {read_json.__module__} import read_json; import sys; sys.setrecursionlimit(10**6)\n"
     script += "read_json('[' * 400_000, max_parts=10**6)"

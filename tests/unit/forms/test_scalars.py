@@ -11,7 +11,7 @@ from uuid import UUID
 import pytest
 from pydantic import UUID4, AnyUrl, BaseModel, EmailStr, Field, HttpUrl, JsonValue, SecretStr, StringConstraints
 
-from flyteplugins.hitl._forms.scalars import MAX_INT_DIGITS
+from flyteplugins.hitl._forms.validation import MAX_INT_DIGITS
 from tests.unit.answer_types import AnswerForm, is_same
 
 INT, FLOAT, STR, DECIMAL, ANY = (AnswerForm(kind, max_characters=200_000) for kind in (int, float, str, Decimal, Any))

@@ -23,6 +23,7 @@ from .._text import quoted
 from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair, TextType, nested_name
 from .validation import (
     CASE,
+    MAX_INT_DIGITS,
     STRIP,
     InvalidValue,
     Node,
@@ -46,9 +47,6 @@ SECRET_FORMAT = "password"  # noqa: S105
 
 HIDDEN = "••••••••"
 """Shown instead of a secret."""
-
-MAX_INT_DIGITS = 4300
-"""Python's own limit for turning text into an `int`. Longer numbers could keep the app busy."""
 
 _TOO_LARGE = 10**MAX_INT_DIGITS
 _TOO_SMALL = -_TOO_LARGE // 10

@@ -73,6 +73,9 @@ def long_path_bytes(value: object, level_bytes: int, path_bytes: int = 0, charac
 
 _SAFE_DEPTH = 3000  # IPython's recursion limit.
 
+MAX_INT_DIGITS = 4300
+"""Python's own limit for turning text into an `int`. Longer numbers could keep the app busy."""
+
 
 def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
     """Parses JSON strictly: no `NaN`, no duplicate keys.
@@ -88,7 +91,7 @@ def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
 
 
 def check_json_cost(text: str, max_parts: int) -> None:
-    """Raises `ValueError` if JSON has too many values, or is too deep to parse safely."""
+    """Raises `ValueError` if JSON has too many values, or can't be parsed safely."""
     # Counting before parsing, because parsing blocks all threads.
     if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
         raise ValueError(f"it has more than {max_parts:,} values")
@@ -97,6 +100,10 @@ def check_json_cost(text: str, max_parts: int) -> None:
     may_crash = sys.version_info >= (3, 12) or sys.getrecursionlimit() > _SAFE_DEPTH
     if may_crash and text.count("[") + text.count("{") > _SAFE_DEPTH and json_depth(text) > _SAFE_DEPTH:
         raise ValueError("it is nested too deeply")
+    # A script may have turned off Python's own limit. Then a long number would block all threads for a minute.
+    has_limit = 0 < getattr(sys, "get_int_max_str_digits", lambda: 0)() <= MAX_INT_DIGITS
+    if not has_limit and re.search(rf"(?<![0-9])[0-9]{{{MAX_INT_DIGITS + 1}}}", _without_strings(text)):
+        raise ValueError(f"a number has more than {MAX_INT_DIGITS:,} digits")
 
 
 def _count_separators(text: str) -> int:
