@@ -15,6 +15,7 @@ from hypothesis import HealthCheck, settings
 
 from tests.support.processes import kill_port_keepers
 from tests.support.stores import RunningStore, azurite, ministack, seaweedfs
+from tests.support.task_process import stop_embedded_apps
 
 # Shows the values in failed assertions.
 pytest.register_assert_rewrite("tests.support.pages")
@@ -42,8 +43,9 @@ def pytest_collection_finish() -> None:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _no_keepers_left(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+def _nothing_left_running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     yield
+    stop_embedded_apps()
     kill_port_keepers(tmp_path_factory.getbasetemp())
 
 

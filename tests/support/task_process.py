@@ -11,6 +11,14 @@ from flyteplugins.hitl._core.concurrency import background
 from flyteplugins.hitl._workflow import runtime
 
 
+def stop_embedded_apps() -> None:
+    """Stops the apps that questions have started in this process. Otherwise, they would run until it exits."""
+    for key, each in tuple(runtime._runtimes.items()):
+        if isinstance(each, runtime.ProcessRuntime) and each._app is not None:
+            each._app._is_stopped.set()
+            del runtime._runtimes[key]
+
+
 class TaskProcess:
     """Owns all questions that are asked until the test ends. After it has ended, the next question starts a new one."""
 
@@ -23,6 +31,7 @@ class TaskProcess:
     def kill(self) -> None:
         """Ends without any cleanup."""
         background.stop(30)
+        stop_embedded_apps()
         runtime._runtimes.clear()
         self._exit_handlers.clear()
 
