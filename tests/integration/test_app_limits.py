@@ -499,12 +499,12 @@ def test_stalled_uploads_use_little_memory(s3_server: RunningStore, tmp_path: Pa
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_uploads_that_wait_for_a_slow_bucket_use_little_memory(broken: FaultySite) -> None:
-    link = broken.site.ask(File)
+    links = [broken.site.ask(File) for _ in range(32)]
+    addresses = [f"/upload/{link.request_id}?token={link.token}" for link in links]
     before = reset_peak_memory(broken.site)
-    broken.proxy.fail(matching("PUT", "partNumber"), Fault.delay(1), times=ALWAYS)
-    address = f"{broken.site.url}/upload/{link.request_id}?token={link.token}"
-    with ThreadPoolExecutor(24) as threads:
-        replies = threads.map(lambda _: httpx.post(address, content=bytes(7 * MB), timeout=100), range(24))
+    broken.proxy.fail(matching("PUT", "uploads/"), Fault.delay(2), times=ALWAYS)
+    with ThreadPoolExecutor(len(addresses)) as threads:
+        replies = threads.map(lambda address: broken.site.client.post(address, content=bytes(4 * MB)), addresses)
         assert {reply.status_code for reply in replies} == {201}
     assert memory_of(broken.site) - before < 100 * MB
 

@@ -265,3 +265,16 @@ async def test_the_inbox_closes_all_questions_of_an_ended_run(backend: AppServic
         for event in events:
             while await event.status.aio() != "cancelled":  # noqa: ASYNC110
                 await asyncio.sleep(0.1)
+
+
+async def test_opening_a_page_closes_the_question_of_an_ended_run(backend: AppService, tmp_path: Path) -> None:
+    event = await ask()
+    backend.ended_runs.add("run1")
+
+    with running_app(hitl_store(), tmp_path, environment={"_U_EP_OVERRIDE": backend.url, "_U_INSECURE": "true"}) as app:
+        await asyncio.to_thread(httpx.get, event.form_url.replace(event.endpoint, app.url), timeout=60)
+        for _ in range(300):
+            if await event.status.aio() == "cancelled":
+                return
+            await asyncio.sleep(0.1)
+    pytest.fail("The question is still open.")

@@ -138,3 +138,7 @@ def test_the_app_does_not_reveal_the_store() -> None:
 def test_a_message_has_no_harmful_markup(text: str) -> None:
     message = str(errors.InvalidParameter(text))
     assert rich.markup.render(message).plain == message
+
+
+def test_a_message_cannot_control_a_terminal() -> None:
+    assert str(errors.InvalidParameter("a\x1b]0;title\x07\x1b[2J")).isprintable()
