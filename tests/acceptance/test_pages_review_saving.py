@@ -354,7 +354,7 @@ def test_a_batch_that_is_too_large_is_split(app: LocalApp, page: Page, watched: 
 
 def test_decisions_with_many_fields_are_sent_separately(app: LocalApp, page: Page) -> None:
     """Otherwise, edited rows could lose their hidden fields."""
-    app.open(page, app.review(texts(3), list[int], initial=[[number] * 501 for number in range(3)]))
+    app.open(page, app.review(texts(3), list[int], initial=[[number] * 251 for number in range(3)]))
 
     assert sent_after_a_hang(page, 3, max_characters=1_000_000) == [1, 1]
 
