@@ -79,6 +79,12 @@ class TestImage:
         with pytest.raises(InvalidParameter, match=r"is not a wheel file\. Build one with `pip wheel"):
             hitl.image(tmp_path / name)
 
+    def test_it_ignores_a_wheel_in_a_folder_that_it_cannot_open(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        wheel = Path("/", "x" * 300, "flyteplugins_hitl-3.0.0-py3-none-any.whl")  # Not even root can open this one.
+        monkeypatch.setattr(sys.modules[hitl.image.__module__], "_install_source", lambda: wheel)
+
+        assert not any(isinstance(layer, CopyConfig) for layer in hitl.image()._layers)
+
     def test_it_finds_the_wheel_that_the_package_was_installed_from(self, tmp_path: Path) -> None:
         """pip and uv record it."""
         wheel = tmp_path / "with space" / "flyteplugins_hitl-3.0.0-py3-none-any.whl"

@@ -49,14 +49,14 @@ class _PublishedPackage(PipPackages):
 @cache  # The image of the app has this layer, too.
 def _warn_of_unused_source() -> None:
     source = _install_source()
-    if source is not None and source.is_dir():
+    if source is not None and os.path.isdir(source):
         logger.warning(
             "flyteplugins-hitl was installed from the folder %s, but the image installs the published version %s. They "
             "may differ, or that version may not exist. To use your own, build a wheel with `pip wheel --no-deps "
             "--wheel-dir dist %s`, and pass its path to `hitl.image`.",
             *(source, __version__, source),
         )
-    elif source is not None and source.suffix == ".whl" and source.is_file():
+    elif source is not None and source.suffix == ".whl" and os.path.isfile(source):
         logger.warning(
             "Another user could replace %s, so the image installs the published version %s. To use that wheel anyway, "
             "pass its path to `hitl.image`.",
@@ -99,15 +99,17 @@ def image(wheel: str | os.PathLike[str] | None = None, *, python_version: tuple[
 def _is_own_wheel(file: Path) -> bool:
     """In a folder like /tmp, another user could have put their own wheel where ours used to be."""
     owners = (0, Path(__file__).stat().st_uid, *([os.getuid()] if os.name == "posix" else []))
-    if file.suffix != ".whl" or not file.is_file():
+    if file.suffix != ".whl" or not os.path.isfile(file):  # `is_file` raises if we can't open the folder.
         return False
     if os.name != "posix":
         return True
-    paths = (file, *file.parents, file.resolve(), *file.resolve().parents)
-    # Outside of folders like /tmp, the owner chose to share the file, such as with a team.
-    is_public = any(each.stat().st_mode & stat.S_IWOTH for each in paths)
-    is_replaceable = is_public and any(map(is_writable_by_others, paths))
-    return all(each.lstat().st_uid in owners for each in paths) and not is_replaceable
+    with suppress(OSError, RuntimeError):  # Another user may remove it right now, or make it a loop of links.
+        paths = (file, *file.parents, file.resolve(), *file.resolve().parents)
+        # Outside of folders like /tmp, the owner chose to share the file, such as with a team.
+        is_public = any(each.stat().st_mode & stat.S_IWOTH for each in paths)
+        is_replaceable = is_public and any(map(is_writable_by_others, paths))
+        return all(each.lstat().st_uid in owners for each in paths) and not is_replaceable
+    return False
 
 
 def is_writable_by_others(path: Path) -> bool:
@@ -140,8 +142,8 @@ def _has_acl(path: Path) -> bool:
 def _validate_wheel(wheel: str | os.PathLike[str]) -> Path:
     file = Path(wheel).expanduser().absolute()
     # The module that creates the image is also imported in its pods, which don't have the file at this path.
-    is_in_pod = kind_of_pod() == "task" or Path(_FOLDER, file.name).is_file()
-    if file.suffix != ".whl" or not (file.is_file() or is_in_pod):
+    is_in_pod = kind_of_pod() == "task" or os.path.isfile(_FOLDER + file.name)
+    if file.suffix != ".whl" or not (os.path.isfile(file) or is_in_pod):
         raise InvalidParameter(
             f"`wheel={short_repr(os.fspath(wheel))}` is not a wheel file. Build one with `pip wheel --no-deps .` in a "
             "checkout of this package, and pass its path."
