@@ -54,9 +54,11 @@ _REFUSED_READS = 4
 REPLY_SECONDS = 5
 """How long to wait for a small reply, or for the start of a large one. That leaves time for a retry."""
 
+_CONNECT_TIMEOUT = "16s"  # The client divides this between the addresses of a host, and S3 has eight.
+
 _CLIENT_OPTIONS: dict[str, Any] = {
     "timeout": f"{REPLY_SECONDS}s",
-    "connect_timeout": "3s",
+    "connect_timeout": _CONNECT_TIMEOUT,
     "pool_idle_timeout": "15s",  # A NAT may drop idle connections, and each would then cost a timeout.
 }
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
@@ -64,7 +66,7 @@ _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(secon
 _BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one try.
 
 # For large objects. We can't send their parts again, so obstore has to be patient.
-_BULK_OPTIONS: dict[str, Any] = {"timeout": "60s", "connect_timeout": "3s"}
+_BULK_OPTIONS: dict[str, Any] = {"timeout": "60s", "connect_timeout": _CONNECT_TIMEOUT}
 _BULK_RETRY_CONFIG: RetryConfig = {
     "max_retries": 10,
     "retry_timeout": timedelta(seconds=90),  # Longer than the timeout, or a request that hangs isn't retried.
