@@ -6,6 +6,7 @@ import gc
 import html
 import http.client
 import re
+import resource
 import socket
 import struct
 import subprocess
@@ -30,7 +31,7 @@ SCRIPT = """
 import contextlib, os, resource, sys
 from tests.support.sites import local_app
 
-resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
+resource.setrlimit(resource.RLIMIT_NOFILE, (256, 1024))
 
 with contextlib.ExitStack() as apps:
     print([apps.enter_context(local_app(store)).port for store in sys.argv[1:]][-1], flush=True)
@@ -127,8 +128,22 @@ def test_unread_replies_without_credentials_take_few_temporary_files(tmp_path: P
             for _ in range(2):  # The first reply fits into the buffers.
                 client.sendall(sent)
                 time.sleep(0.05)
-        files = [each.readlink().name for each in Path(f"/proc/{script.pid}/fd").iterdir()]
+        files = []
+        for each in Path(f"/proc/{script.pid}/fd").iterdir():
+            with suppress(FileNotFoundError):
+                files.append(each.readlink().name)
     assert sum(name.endswith("(deleted)") for name in files) <= 8
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="changes the limits of another process")
+def test_the_app_still_replies_after_a_script_has_raised_its_limit_of_files(tmp_path: Path) -> None:
+    with running_script(tmp_path) as (script, port), ExitStack() as silent:
+        assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
+        resource.prlimit(script.pid, resource.RLIMIT_NOFILE, (1024, 1024))
+        time.sleep(0.5)
+        for _ in range(140):
+            silent.enter_context(connected(port))
+        assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
 
 
 def test_connections_that_stay_active_do_not_push_out_a_new_one(tmp_path: Path) -> None:

@@ -201,7 +201,7 @@ class Connection(HttpToolsProtocol):
         self._check = self.loop.call_later(SILENT_SECONDS, self._abort_if_silent)
 
     def _make_room(self) -> None:
-        """Closes a connection that is silent or has no credentials, or else this one."""
+        """Closes an idle connection or one without credentials. If there is none, closes this one."""
         _warn_of_many_connections()
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
         closable = [each for each in others if (each.is_waiting() or each.owner() == ANYONE) and not each.is_gone()]
@@ -217,7 +217,9 @@ class Connection(HttpToolsProtocol):
 @cache
 def _warn_of_many_connections() -> None:
     """Logs this once, so that a client can't flood the log."""
-    logger.warning("There are more than %d connections. Closing those that are silent.", max_connections())
+    logger.warning(
+        "There are more than %d connections. Closing idle ones and ones without credentials.", max_connections()
+    )
 
 
 class _Server(uvicorn.Server):
@@ -269,6 +271,8 @@ class _Server(uvicorn.Server):
         self._loading = asyncio.create_task(in_thread(load_templates))
 
     async def on_tick(self, counter: int) -> bool:
+        # The script may have raised its limit for open files.
+        self.config.limit_concurrency = max(self.config.limit_concurrency or 0, 2 * max_connections())
         # Another app may have started, which makes this one's share smaller.
         if (excess := len(self.server_state.connections) - max_connections()) > 0:
             ours = (each for each in self.server_state.connections if isinstance(each, Connection))
