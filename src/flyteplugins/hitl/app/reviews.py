@@ -437,11 +437,12 @@ async def items(
 
     found: list[ReviewItem] = []
     for first in range(start, min(start + count, review.count), _ITEMS_AT_ONCE):
-        for item in await service.review_items.items(review, first, min(_ITEMS_AT_ONCE, count - len(found))):
-            async with turn(http_request, state_of(http_request).limits.pages):  # A form can be as long as a page.
+        some = await service.review_items.items(review, first, min(_ITEMS_AT_ONCE, count - len(found)))
+        async with turn(http_request, state_of(http_request).limits.pages):  # A form can be as long as a page.
+            for item in some:
                 found.append(await in_thread(render, item, start + len(found)))
-            if was_costly or sum(len(each.html) + len(each.form or "") for each in found) >= _MAX_HTML_CHARACTERS:
-                return ReviewItems(items=found)
+                if was_costly or sum(len(each.html) + len(each.form or "") for each in found) >= _MAX_HTML_CHARACTERS:
+                    return ReviewItems(items=found)
     return ReviewItems(items=found)
 
 
