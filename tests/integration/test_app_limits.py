@@ -721,8 +721,9 @@ def test_small_upload_that_hangs_does_not_hold_up_the_next_one(broken: FaultySit
     broken.proxy.fail(matching("PUT", "uploads/"), Fault.hang(100))
     broken.proxy.forget_requests()
     with ThreadPoolExecutor(1) as thread:
-        thread.submit(broken.site.client.post, address, content=b"first")
+        first = thread.submit(broken.site.client.post, address, content=b"first")
         while not any(method == "PUT" and "uploads/" in path for method, path in broken.proxy.requests):
+            assert not first.done(), first.result()
             time.sleep(0.02)
         try:
             assert broken.site.client.post(address, content=b"second", timeout=30).status_code == 201

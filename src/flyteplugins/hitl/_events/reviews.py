@@ -262,7 +262,7 @@ def form_to_fill(request: Request) -> Form:
 
 def undecided_message(left: int, count: int) -> str:
     items, are = "item" if count == 1 else "items", "is" if left == 1 else "are"
-    return f"{left:,} of {count:,} {items} {are} undecided. Decide on the rest first."
+    return f"{left:,} of {count:,} {items} {are} undecided. Decide on every item first."
 
 
 def can_be_saved(decisions: Iterable[object], count: int) -> bool:

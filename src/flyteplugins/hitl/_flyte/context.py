@@ -428,7 +428,8 @@ class _LocalContent(list[str]):
             disk = os.statvfs(self._folder)
         except OSError:
             return False
-        return disk.f_bavail * disk.f_frsize > _REPORT_BYTES and (disk.f_favail != 0 or disk.f_files == 0)
+        has_inodes = disk.f_favail != 0 or disk.f_files == 0  # CephFS reports -1 free.
+        return has_inodes and disk.f_bavail * disk.f_frsize > _REPORT_BYTES
 
 
 def _protect_report(folder: Path) -> bool:

@@ -82,7 +82,7 @@ class AttachmentView:
 _PREVIEW_BYTES = 1024 * 1024  # Four times the size of the previews that this version stores.
 _PAGE_SECONDS = 1.5  # Of CPU time, because even short Markdown can be slow to render.
 _PAGE_BYTES = 2 * 1024 * 1024  # Rendering more would delay other requests by half a second.
-_CELL_BYTES = 20  # For its markup. Even an empty cell takes 77 characters.
+_CELL_BYTES = 20  # Added for each cell, because even an empty one takes time to render.
 _READS_AT_ONCE = 8
 
 _TITLES = {

@@ -50,6 +50,7 @@ Connection: close\r
 \r
 The script behind this link has ended.
 
+If you saw "Answer accepted", the script got your answer.
 If its question is still open, run the script again, and open the link that it prints.
 """
 

@@ -24,7 +24,7 @@ function showSaved(pending, isAway, isClosed, reason) {
 
 // Why a review can't be submitted yet.
 function undecidedText(left, count) {
-  return `${left.toLocaleString("en")} of ${count.toLocaleString("en")} ${count === 1 ? "item" : "items"} ${left === 1 ? "is" : "are"} undecided. Decide on the rest first.`;
+  return `${left.toLocaleString("en")} of ${count.toLocaleString("en")} ${count === 1 ? "item" : "items"} ${left === 1 ? "is" : "are"} undecided. Decide on every item first.`;
 }
 
 // Announces a change to screen readers.
