@@ -416,7 +416,7 @@ def test_the_limit_for_long_names_applies_to_all_decisions_together(site: Site) 
 
 def test_a_decision_that_is_too_large_for_a_form_can_be_replaced(site: Site) -> None:
     link = ask(site, 1, list[int])
-    assert save_decisions(site, link, {0: [1] * 20_000}).status_code == 200
+    assert save_decisions(site, link, {0: [1] * 5_001}).status_code == 200
     for address in (link.form_url, f"/review/{link.request_id}/items?token={link.token}"):
         assert "too large to edit here" in site.client.get(address).raise_for_status().text
 

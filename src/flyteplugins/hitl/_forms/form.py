@@ -357,8 +357,8 @@ class Form:
     def refill(self, value: JsonValue, initial: JsonValue, rows: Rows | None) -> FormEntries:
         """Like `fill`, for an earlier answer. Its rows get their old names, so that `rows` still knows their origin."""
         with validation_budget():
-            pairs = tuple(islice(self._type.entries(value, ROOT), MAX_PARTS + 1))
-        if len(pairs) > MAX_PARTS:  # Even an empty row has an entry for each optional member.
+            pairs = tuple(islice(self._type.entries(value, ROOT), MAX_FORM_FIELDS + 1))
+        if len(pairs) > MAX_FORM_FIELDS:  # Nobody could send that form back.
             raise BodyTooLarge("The answer is too large to show in a form. Send a shorter one.")
         entries = FormEntries(pairs)
         if initial is None or value == initial:
