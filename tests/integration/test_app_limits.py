@@ -753,6 +753,22 @@ def test_large_answer_does_not_wait_for_another_link(broken: FaultySite, encodin
         broken.proxy.clear()
 
 
+def test_answer_that_quotes_another_link_does_not_wait_for_it(broken: FaultySite) -> None:
+    site = broken.site
+    slow, *links = (site.ask(str) for _ in range(7))
+    broken.proxy.fail(matching("GET", slow.request_id[-10:]), Fault.delay(60), ALWAYS)
+    seen = len(broken.proxy.requests)
+
+    with ThreadPoolExecutor(1) as thread:
+        waiting = thread.submit(site.send_json, slow, "text")
+        while not any(slow.request_id[-10:] in path for _, path in broken.proxy.requests[seen:]):
+            time.sleep(0.01)
+        for link in links:
+            assert site.send_json(link, f"request_id={slow.request_id}&token={slow.token}").status_code == 200
+        assert not waiting.done()
+        broken.proxy.clear()
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_large_answers_of_many_questions_are_not_in_memory_at_once(site: Site) -> None:
     links = [site.ask(str, max_characters=4 * MB, run_name="large", name=f"q{number}") for number in range(6)]

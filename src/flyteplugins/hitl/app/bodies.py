@@ -335,10 +335,10 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
 async def _admit_if_known(http_request: HttpRequest, text: bytes) -> None:
     """Admits a request if its query or a piece of its body has valid credentials."""
 
-    def candidates(name: str) -> set[str]:
+    def candidates(name: str) -> list[str]:
         found = _CREDENTIALS[name].findall(text)
-        # The value may have fields with the same names.
-        return {unquote(each.decode()).replace("\\/", "/") for each in found[:1] + found[-1:]}
+        # The value may have fields with the same names, or someone else's credentials. So the first ones win.
+        return [unquote(each.decode()).replace("\\/", "/") for each in dict.fromkeys(found[:1] + found[-1:])]
 
     if hasattr(http_request.state, "owner"):
         return
