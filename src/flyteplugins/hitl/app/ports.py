@@ -298,13 +298,10 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
 
 def is_own_port(port: int) -> bool:
     """Whether only this user listens on a port that is taken. Linux doesn't list sockets that are only bound."""
-    is_listening = any(local.endswith(f":{port:04X}") and state == LISTENING for local, _, state, *_ in _sockets())
-    return sys.platform != "linux" or (is_listening and not _has_foreign_sockets(port))
-
-
-def _has_foreign_sockets(port: int) -> bool:
-    """Whether another user listens on a port, or has a connection on it. Only Linux shows that."""
-    return any(local.endswith(f":{port:04X}") and user not in (0, os.getuid()) for local, *_, user in _sockets())
+    # From one listing, because another user could stop listening between two.
+    found = [(state, user) for local, _, state, _, user in _sockets() if local.endswith(f":{port:04X}")]
+    is_listening = any(state == LISTENING for state, _ in found)
+    return sys.platform != "linux" or (is_listening and all(user in (0, os.getuid()) for _, user in found))
 
 
 def _has_half_open_connection(port: int) -> bool:
