@@ -54,7 +54,8 @@ _REFUSED_READS = 4
 REPLY_SECONDS = 5
 """How long to wait for a small reply, or for the start of a large one. That leaves time for a retry."""
 
-_CONNECT_TIMEOUT = "16s"  # The client divides this between the addresses of a host, and S3 has eight.
+_CONNECT_TIMEOUT = "8s"
+"""The client divides this between a host's addresses. S3 has eight, and with two, half must fit in `REPLY_SECONDS`."""
 
 _CLIENT_OPTIONS: dict[str, Any] = {
     "timeout": f"{REPLY_SECONDS}s",
