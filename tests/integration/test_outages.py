@@ -73,6 +73,16 @@ async def test_the_first_question_waits_for_the_store(proxy: FaultProxy) -> None
     assert await event.status.aio() == "pending"
 
 
+async def test_retries_do_not_stay_on_the_connection_to_a_bad_server(proxy: FaultProxy) -> None:
+    await hitl.new_event.aio("first", data_type=bool)
+    bad = set(threading.enumerate())  # The proxy has a thread for each connection.
+    proxy.fail(lambda *_: threading.current_thread() in bad, Fault.status(503), times=100_000)
+
+    event = await asyncio.wait_for(hitl.new_event.aio("second", data_type=bool), 60)
+
+    assert await event.status.aio() == "pending"
+
+
 async def test_status_and_cancel_wait_for_the_store(proxy: FaultProxy) -> None:
     event = await hitl.new_event.aio("deploy", data_type=bool)
 

@@ -12,6 +12,7 @@ import os
 import re
 import shutil
 import tempfile
+import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
@@ -63,6 +64,8 @@ _CLIENT_OPTIONS: dict[str, Any] = {
     "pool_idle_timeout": "15s",  # A NAT may drop idle connections, and each would then cost a timeout.
 }
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
+
+_RECONNECT_SECONDS = 10.0  # Between reconnects. New clients load certificates and credentials again.
 
 _BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one try.
 
@@ -120,6 +123,8 @@ class Backend:
         self._store = store
         self._bulk = bulk
         self.folder = folder
+        self._open_clients: Callable[[], tuple[ObjectStore, ObjectStore]] | None = None
+        self._reconnected_at = -math.inf
 
     @property
     def store(self) -> ObjectStore:
@@ -154,8 +159,11 @@ class Backend:
             client_config = cast("ClientConfig", {**client_options, **http})
             return from_url(url, client_options=client_config, retry_config=retry_config, **others)
 
+        def open_clients() -> tuple[ObjectStore, ObjectStore]:
+            return open_store(_CLIENT_OPTIONS, _RETRY_CONFIG), open_store(_BULK_OPTIONS, _BULK_RETRY_CONFIG)
+
         try:
-            store, bulk = open_store(_CLIENT_OPTIONS, _RETRY_CONFIG), open_store(_BULK_OPTIONS, _BULK_RETRY_CONFIG)
+            store, bulk = open_clients()
         except (BaseError, ValueError, TypeError) as error:
             raise InvalidParameter(
                 f"The store `{shown_url}` can't be opened: {_first_line(error)} {_SET_STORE}"
@@ -164,7 +172,16 @@ class Backend:
             raise InvalidParameter(
                 f"The store `{shown_url}` can't be used because the workflow and the app can't share it. {_SET_STORE}"
             )
-        return cls(store, url=shown_url, bulk=bulk)
+        backend = cls(store, url=shown_url, bulk=bulk)
+        backend._open_clients = open_clients
+        return backend
+
+    def _reconnect(self) -> None:
+        """Drops the open connections. Otherwise, each retry would go to the same bad server."""
+        if self._open_clients is not None and time.monotonic() > self._reconnected_at + _RECONNECT_SECONDS:
+            self._reconnected_at = time.monotonic()
+            with contextlib.suppress(BaseError, ValueError):
+                self._store, self._bulk = self._open_clients()
 
     async def put(self, path: str, content: bytes, mode: Mode, *, is_durable: bool = True) -> None:
         """Writes a small object. Overwrites are retried. Creates aren't, because the reply may have been lost.
@@ -359,6 +376,8 @@ class Backend:
         if error is None:
             problem = f"no answer within {CALL_SECONDS:g} seconds. {_TRY_AGAIN}"
         else:
+            if "status code" in str(error):
+                self._reconnect()
             problem = _explain(error)
             if path.startswith("responses/") and (capability := path.removesuffix(".json").partition(".")[2]):
                 problem = problem.replace(capability, "…")  # Not the whole path, because a client may have escaped it.
