@@ -116,6 +116,10 @@ def test_short_form_does_not_get_a_huge_page(site: Site, data_type: Any, rows: l
     assert (reply.status_code, len(reply.content) < 10_000) == (status, True)
 
 
+def test_body_with_too_many_objects_is_not_parsed(site: Site) -> None:
+    assert "150,000 objects" in site.send_json(site.ask(list[dict[str, int]]), [{}] * 150_000).text
+
+
 def test_longest_form_can_be_sent_back(site: Site) -> None:
     link = site.ask(list[int], initial=[1] * 4_999)
     rows = {f"value.{row}": 2 for row in range(4_999)}

@@ -72,6 +72,7 @@ def long_path_bytes(value: object, level_bytes: int, path_bytes: int = 0, charac
 
 
 _SAFE_DEPTH = 3000  # IPython's recursion limit.
+_MAX_OBJECTS = 150_000  # Each takes about 300 bytes of memory, several times as much as other values.
 
 MAX_INT_DIGITS = 4300
 """Python's own limit for turning text into an `int`. Longer numbers could keep the app busy."""
@@ -95,6 +96,8 @@ def check_json_cost(text: str, max_parts: int) -> None:
     # Counting before parsing, because parsing blocks all threads.
     if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
         raise ValueError(f"it has more than {max_parts:,} values")
+    if text.count("{") > _MAX_OBJECTS and _without_strings(text).count("{") > _MAX_OBJECTS:
+        raise ValueError(f"it has more than {_MAX_OBJECTS:,} objects")
     # Deep JSON can overflow a thread's stack: on Python 3.12 and later if the stack is small, and on older versions if
     # a script has raised the recursion limit.
     may_crash = sys.version_info >= (3, 12) or sys.getrecursionlimit() > _SAFE_DEPTH
