@@ -262,7 +262,7 @@ def test_apply_only_copies_saved_values_and_keeps_drafts(app: LocalApp, page: Pa
     expect(page.locator("#live")).to_be_hidden()
     heading(page, 3, 3)
     all_kept(page)
-    expect(page.get_by_role("button", name=re.compile("^2 same Acme"))).to_be_visible()
+    expect(page.get_by_role("button", name=re.compile("^2 same (Customer: )?Acme"))).to_be_visible()
 
 
 def test_undo_restores_a_decision_that_was_saved_while_someone_typed(
