@@ -278,6 +278,13 @@ def test_a_connection_can_be_reused_right_after_a_download(app: LocalApp) -> Non
         assert list(threads.map(download, range(4))) == [{200}] * 4
 
 
+def test_links_are_not_logged_even_at_the_lowest_level(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    with caplog.at_level(1), local_app(str(tmp_path)) as app:
+        link = app.ask()
+        reply_to(app, f"GET /form/{link.request_id}?token={link.token} HTTP/1.0\r\n\r\n".encode())
+    assert link.token not in caplog.text
+
+
 def test_a_long_address_is_rejected(app: LocalApp) -> None:
     assert httpx.get(f"{app.endpoint}/health?x={'x' * 9_000}", timeout=60).status_code == 400
 

@@ -259,7 +259,7 @@ class _Server(uvicorn.Server):
         with ExitStack() as filters:
             running_servers.add(self)
             filters.callback(running_servers.remove, self)
-            for log in map(logging.getLogger, ("uvicorn.error", "python_multipart.multipart")):
+            for log in map(logging.getLogger, ("uvicorn.error", "uvicorn.asgi", "python_multipart.multipart")):
                 log.addFilter(is_relevant)
                 filters.callback(log.removeFilter, is_relevant)
             await super().serve(sockets)
