@@ -231,7 +231,7 @@ async def state_for_page(
         admit(http_request, request_id)
         await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))
         request = await with_timeout(reply_by - time.monotonic(), state.service.request(request_id))
-        reading = _read_state(state, request, submission, is_brief=True)
+        reading = _read_state(state, request, submission)
         response, check, current = await with_timeout(reply_by - time.monotonic(), reading)
     except (StoreError, TooManyRequests, asyncio.TimeoutError):
         return PageState(proof=proof_of_app(token, http_request))
@@ -242,7 +242,7 @@ async def state_for_page(
 
 
 async def _read_state(
-    state: AppState, request: Request, submission: int | None, *, is_brief: bool = False
+    state: AppState, request: Request, submission: int | None
 ) -> tuple[Response | None, Check | None, Status]:
     """Reads the outcome of a question, the check of one answer (by default, the latest), and the status."""
     latest = await state.service.latest_check(request)
@@ -250,7 +250,7 @@ async def _read_state(
     if latest is not None and submission is not None and submission != latest.number:
         check = await state.service.pending_answers(request).check(submission)
     # Read last, because the check may have closed the question in the meantime.
-    response = await (state.service.brief_response(request) if is_brief else state.service.response(request))
+    response = await state.service.response(request)
     is_unchecked = latest is not None and latest.is_open
     now = await state.service.now_for(request, response)
     return response, check, status_of(request, response, now, is_unchecked=is_unchecked)
