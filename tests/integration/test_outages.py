@@ -363,11 +363,12 @@ async def test_a_maintenance_page_does_not_hide_earlier_questions(
     assert await old.status.aio() == "replaced"
 
 
+@pytest.mark.parametrize("status", [429, 400], ids=["too often", "too many versions"])
 async def test_asking_works_if_the_store_limits_writes_to_the_object_for_its_clock(
-    proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch
+    proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch, status: int
 ) -> None:
     monkeypatch.setenv("FLYTE_HITL_RETRY_SECONDS", "1")
-    proxy.fail(lambda method, path, _: method == "PUT" and path.endswith("/checks/clock"), Fault.status(429), 1000)
+    proxy.fail(lambda method, path, _: method == "PUT" and path.endswith("/checks/clock"), Fault.status(status), 1000)
 
     assert (await hitl.new_event.aio("deploy", bool)).deadline is not None
 

@@ -429,11 +429,11 @@ class StoreClock:
         try:
             await self._store.write_bytes(CLOCK_PATH)
         except StoreUnavailable as error:
-            if error.retry_for_seconds == math.inf and "status code: 429" not in str(error):
+            if error.retry_for_seconds == math.inf and "status code: 4" not in str(error):
                 raise
         else:
             return await self._store.backend.head(CLOCK_PATH)
-        # The store may only allow new objects, or one write per second to each, as Google Cloud Storage does.
+        # The store may only allow new objects, limit their versions, or allow one write per second to each.
         path = f"{CLOCK_PATH}-{new_nonce()}"
         with contextlib.suppress(ObjectExists):
             await self._store.backend.put(path, b"", "create", is_durable=False)
