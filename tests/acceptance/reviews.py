@@ -37,12 +37,8 @@ def heading(page: Page, number: int, count: int) -> None:
     expect(page.get_by_role("heading", name=re.compile(rf"^Item {number} of {count}$"))).to_be_visible()
 
 
-def ready(page: Page) -> None:
-    """Waits until the JavaScript is ready."""
-    expect(page.locator(".review-saved")).to_have_text("All saved")
-
-
-def all_kept(page: Page) -> None:
+def all_saved(page: Page) -> None:
+    """Waits until the JavaScript is ready, and has saved all decisions."""
     expect(page.locator(".review-saved")).to_have_text("All saved")
 
 

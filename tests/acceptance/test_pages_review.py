@@ -10,7 +10,7 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.acceptance.reviews import INVOICES, Invoice, Label, all_kept, confirm, heading, ready, save_decisions, texts
+from tests.acceptance.reviews import INVOICES, Invoice, Label, all_saved, confirm, heading, save_decisions, texts
 from tests.support.browser import (
     Watched,
     accepted,
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 def test_review_by_keyboard(app: LocalApp, page: Page) -> None:
     request = app.review(texts(6), Label)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     heading(page, 1, 6)
     page.keyboard.press("1")
     heading(page, 2, 6)
@@ -64,7 +64,7 @@ def test_review_by_keyboard(app: LocalApp, page: Page) -> None:
 def test_apply_a_decision_to_similar_items_and_undo_it(app: LocalApp, page: Page) -> None:
     request = app.review(texts(9), key=lambda item: "odd" if texts(9).index(item) % 2 else "even")
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.keyboard.press("n")
     heading(page, 2, 9)
     page.keyboard.press("k")
@@ -73,22 +73,22 @@ def test_apply_a_decision_to_similar_items_and_undo_it(app: LocalApp, page: Page
     expect(page.get_by_role("dialog")).to_contain_text("Apply “Reject” to 4 more items like this one?")
     confirm(page, "Apply")
     expect(page.locator("#review-decided")).to_have_text("5")
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == dict.fromkeys((0, 2, 4, 6, 8), False)
 
     page.keyboard.press("u")
     expect(page.locator("#review-decided")).to_have_text("1")
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == {0: False}
 
 
 def test_two_reviewers_at_once(browser: Browser, app: LocalApp, page: Page) -> None:
     request = app.review(texts(3))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     with watched_page(browser, app.endpoint) as other:
         app.open(other.page, request)
-        ready(other.page)
+        all_saved(other.page)
         page.keyboard.press("y")
         expect(other.page.locator("#review-decided")).to_have_text("1")
         other.page.get_by_role("button", name="Next").click()
@@ -99,7 +99,7 @@ def test_two_reviewers_at_once(browser: Browser, app: LocalApp, page: Page) -> N
         page.keyboard.press("Enter")
         heading(page, 3, 3)
         page.keyboard.press("y")
-        all_kept(page)
+        all_saved(page)
         page.keyboard.press("Enter")
         confirm(page, "Submit")
         expect(accepted(page)).to_be_visible()
@@ -150,7 +150,7 @@ def test_review_without_javascript(app: LocalApp, no_js_page: Page) -> None:
 def test_the_next_item_scrolls_into_view(app: LocalApp, page: Page) -> None:
     page.set_viewport_size({"width": 375, "height": 400})
     app.open(page, app.review(["Long\n" * 30] * 2, Invoice, initial=INVOICES[:2]))
-    ready(page)
+    all_saved(page)
 
     page.get_by_role("button", name="Save and continue").click()
 
@@ -163,7 +163,7 @@ def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: P
     save_decisions(app, request, {0: False})
     page.route("**/progress?*", lambda route: route.fulfill(status=503))
     page.goto(f"{app.link(request).url}&item=1")
-    ready(page)
+    all_saved(page)
     page.keyboard.press("y")
     heading(page, 2, 2)
 
@@ -174,7 +174,7 @@ def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: P
 def test_a_review_on_a_cluster_stays_on_its_item_after_a_reload(app: LocalApp, browser: Browser) -> None:
     with browser.new_page() as page:
         page.goto(app.review(texts(2)).form_url.replace("127.0.0.1", "hitl.localhost"))
-        ready(page)
+        all_saved(page)
         page.keyboard.press("j")
         page.wait_for_url(re.compile("item=2"))
 
@@ -186,11 +186,11 @@ def test_a_review_on_a_cluster_stays_on_its_item_after_a_reload(app: LocalApp, b
 def test_a_local_review_keeps_its_address(app: LocalApp, page: Page) -> None:
     """Firefox would reload each item's address for thumbnails, even after another user has taken the port."""
     app.open(page, app.review(texts(2)))
-    ready(page)
+    all_saved(page)
     address = page.url
 
     page.keyboard.press("y")
-    all_kept(page)
+    all_saved(page)
 
     assert page.url == address
 
@@ -198,10 +198,10 @@ def test_a_local_review_keeps_its_address(app: LocalApp, page: Page) -> None:
 def test_the_dialog_names_decisions_that_others_have_changed(app: LocalApp, page: Page) -> None:
     request = app.review(texts(2))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     for key in "yn":
         page.keyboard.press(key)
-    all_kept(page)
+    all_saved(page)
     page.locator("#review-send").click()
     expect(page.get_by_role("dialog")).not_to_contain_text("Someone else")
     confirm(page, "Cancel")
@@ -214,7 +214,7 @@ def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> 
     request = app.review(INVOICES, Invoice, initial=INVOICES, is_validated=True)
     save_decisions(app, request, dict(enumerate(INVOICES)))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.locator("#review-send").click()
     confirm(page, "Submit")
     expect(page.get_by_text("Your answer is waiting to be checked")).to_be_visible()
@@ -223,7 +223,7 @@ def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> 
     notice = page.get_by_role("alert")
     expect(notice).to_contain_text("Item 2, Total: Too high.")
     heading(page, 2, 4)
-    ready(page)
+    all_saved(page)
     page.get_by_label("Total").fill("99")
     notice.get_by_role("link", name="Item 4").click()
     heading(page, 4, 4)
@@ -237,7 +237,7 @@ def test_errors_of_the_workflow_link_to_the_items(app: LocalApp, page: Page) -> 
 def test_a_reviewer_is_told_that_the_review_is_being_checked(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(2), allow_partial=True, is_validated=True)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     httpx.post(
         f"{app.endpoint}/review/submit", data={"request_id": request.request_id, "token": request.token, "seen": 0}
     )
@@ -251,7 +251,7 @@ def test_a_reviewer_is_told_that_the_review_is_being_checked(app: LocalApp, page
 def test_a_second_undo_during_a_stall_is_ignored(app: LocalApp, page: Page) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     for following in (2, 3):
         page.get_by_role("button", name="Save and continue").click()
         heading(page, following, 4)
@@ -261,7 +261,7 @@ def test_a_second_undo_during_a_stall_is_ignored(app: LocalApp, page: Page) -> N
     wait_until_held(page, held, 1)
     held[0].continue_()
     heading(page, 2, 4)
-    all_kept(page)
+    all_saved(page)
 
     assert list(app.decisions(request)) == [0]
 
@@ -269,7 +269,7 @@ def test_a_second_undo_during_a_stall_is_ignored(app: LocalApp, page: Page) -> N
 def test_a_double_click_or_a_held_key_decides_one_item(app: LocalApp, page: Page) -> None:
     request = app.review(texts(3))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
 
     click_twice(page.get_by_role("button", name="Approve"), lambda: heading(page, 2, 3))
     for _ in range(3):
@@ -288,7 +288,7 @@ def test_a_repeated_key_does_not_decide_an_item_that_loads_late(app: LocalApp, p
     request = app.review(texts(51))
     save_decisions(app, request, dict.fromkeys(range(1, 50), True))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held, start = hold(page, "**/items?*start=50*"), datetime.now(timezone.utc)
     for seconds in range(2):
         page.clock.set_fixed_time(start + timedelta(seconds=seconds))
@@ -299,7 +299,7 @@ def test_a_repeated_key_does_not_decide_an_item_that_loads_late(app: LocalApp, p
     page.keyboard.press("y")
 
     expect(page.locator("#live")).to_contain_text("your repeated answer was ignored")
-    all_kept(page)
+    all_saved(page)
     assert 50 not in app.decisions(request)
 
 
@@ -307,7 +307,7 @@ def test_typing_does_not_confirm_the_dialog(app: LocalApp, page: Page) -> None:
     request = app.review(texts(1))
     save_decisions(app, request, {0: True})
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.locator("#review-send").click()
     expect(page.get_by_role("dialog")).to_be_visible()
     page.keyboard.type("before noon")  # Only one space, because a second would open the dialog again.
@@ -321,7 +321,7 @@ def test_the_decision_on_another_item_is_not_applied_to_similar_items(app: Local
     request = app.review(["cat", "dog", "cat"], str, initial=["Cat", "Dog", "?"])
     save_decisions(app, request, {0: "Cat"})
     page.goto(f"{app.link(request).url}&item=1")
-    ready(page)
+    all_saved(page)
     held = hold(page, "**/like?*")
     page.get_by_role("button", name="Apply to similar items").click()
     wait_until_held(page, held, 1)
@@ -368,7 +368,7 @@ def test_every_page_of_a_review_is_accessible(app: LocalApp, page: Page) -> None
     app.answer(closed, [True] * 120)
     for request in (choices, records):
         app.open(page, request)
-        ready(page)
+        all_saved(page)
         page.keyboard.press("1")
         check_accessible(page)
         page.keyboard.press("?")
@@ -393,9 +393,9 @@ def test_a_key_never_means_another_choice(
 ) -> None:
     request = app.review(texts(2), data_type, labels=labels)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.keyboard.type(keys)
     heading(page, 2, 2)
-    all_kept(page)
+    all_saved(page)
 
     assert app.decisions(request) == {0: decision}

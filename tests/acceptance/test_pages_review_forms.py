@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 from pydantic import BaseModel
 
-from tests.acceptance.reviews import INVOICES, Invoice, all_kept, confirm, heading, ready, save_decisions, texts
+from tests.acceptance.reviews import INVOICES, Invoice, all_saved, confirm, heading, save_decisions, texts
 from tests.support.browser import (
     Watched,
     accepted,
@@ -29,7 +29,7 @@ def test_a_copied_decision_does_not_get_the_hidden_data_of_other_rows(app: Local
     tags = [Tag.model_validate({"name": name, "source": name}) for name in "ab"]
     request = app.review(["same", "same"], list[Tag], initial=[tags, tags[::-1]])
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.get_by_role("button", name="Save and continue").click()
     heading(page, 2, 2)
     page.get_by_role("button", name="Previous").click()
@@ -37,7 +37,7 @@ def test_a_copied_decision_does_not_get_the_hidden_data_of_other_rows(app: Local
     page.get_by_role("button", name="Apply to similar").click()
     confirm(page, "Apply")
     expect(page.locator("#review-decided")).to_have_text("2")
-    all_kept(page)
+    all_saved(page)
     page.locator("#review-submit").evaluate("form => form.requestSubmit()")
     confirm(page, "Submit")
     expect(accepted(page)).to_be_visible()
@@ -60,7 +60,7 @@ def test_correct_records(app: LocalApp, watched: Watched) -> None:
     page = watched.page
     request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.get_by_label("Total").fill("12.5")
     page.get_by_label("Total").press("Control+Enter")
     heading(page, 2, 4)
@@ -76,7 +76,7 @@ def test_correct_records(app: LocalApp, watched: Watched) -> None:
     page.get_by_role("button", name="Undo").click()
     heading(page, 1, 4)
     expect(page.get_by_label("Total")).to_have_value("12.5")
-    all_kept(page)
+    all_saved(page)
 
     assert app.decisions(request) == {0: {"customer": "Firm 0", "total": 12.5}, 1: INVOICES[1]}
     page.get_by_label("Total").fill("a lot")
@@ -89,7 +89,7 @@ def test_correct_records(app: LocalApp, watched: Watched) -> None:
 def test_unsaved_changes_to_an_item_are_kept_in_the_page(app: LocalApp, page: Page) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES, allow_partial=True)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.get_by_label("Total").fill("99")
     entry = page.locator(".review-entry").first
     expect(entry).to_contain_text("not saved")
@@ -105,12 +105,12 @@ def test_unsaved_changes_to_an_item_are_kept_in_the_page(app: LocalApp, page: Pa
     entry.click()
     heading(page, 1, 4)
     expect(page.get_by_label("Total")).to_have_value("99")
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == {1: {"customer": "Firm two", "total": 10.0}}
 
     page.get_by_role("button", name="Save and continue").click()
     expect(entry).not_to_contain_text("typed")
-    all_kept(page)
+    all_saved(page)
     page.locator("#review-send").click()
     expect(page.get_by_role("dialog")).not_to_contain_text("typed")
     confirm(page, "Submit")
@@ -123,7 +123,7 @@ def test_the_form_shows_a_correction_by_another_reviewer(app: LocalApp, page: Pa
     request = app.review(invoices, Invoice)
     save_decisions(app, request, dict(enumerate(invoices)))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     save_decisions(app, request, {number: {**invoices[0], "total": 990.0 + number} for number in range(2)})
     expect(page.get_by_label("Total")).to_have_value("991.0", timeout=20_000)
     page.get_by_role("button", name="Previous").click()
@@ -136,7 +136,7 @@ def test_the_form_shows_a_decision_that_was_saved_after_an_outage(
 ) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=status, body="Down for maintenance"))
     page.get_by_label("Total").fill("999")
     page.get_by_role("button", name="Save and continue").click()
@@ -152,7 +152,7 @@ def test_a_change_behind_the_dialog_is_not_submitted(app: LocalApp, page: Page, 
     request = app.review(texts(2), allow_partial=True)
     save_decisions(app, request, {0: True})
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.locator("#review-send").click()
     expect(page.get_by_role("dialog")).to_be_visible()
     save_decisions(app, request, {1: False})
@@ -167,7 +167,7 @@ def test_undo_restores_the_decision_from_before_a_rejected_one(app: LocalApp, pa
     request = app.review(texts(2), Invoice, initial=INVOICES[:2])
     save_decisions(app, request, {0: {"customer": "Acme", "total": 5}})
     page.goto(f"{app.link(request).url}&item=1")
-    ready(page)
+    all_saved(page)
     page.get_by_label("Total").fill("7 EUR")
     page.get_by_role("button", name="Save and continue").click()
     expect(page.get_by_text("This decision wasn’t saved")).to_be_visible()
@@ -186,7 +186,7 @@ def test_undo_restores_the_decision_from_before_a_rejected_one(app: LocalApp, pa
 def test_a_late_reply_does_not_bring_back_an_old_form(app: LocalApp, page: Page) -> None:
     request = app.review(texts(2), int, initial=[0, 0])
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     reads, field = hold(page, "**/items?*"), page.locator("#review-form input[name=value]")
     save_decisions(app, request, {1: 1})  # Makes the page load its items again.
     wait_until_held(page, reads, 1)
@@ -212,7 +212,7 @@ def test_a_late_reply_does_not_bring_back_an_old_form(app: LocalApp, page: Page)
 def reload_with_an_unsaved_five(app: LocalApp, page: Page, request: Question) -> Locator:
     """Starts an outage, enters 5 for the first of two items, and opens that item again. Returns its field."""
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=503))
     field = page.locator("#review-form input[name=value]")
     field.fill("5")
@@ -237,7 +237,7 @@ def test_apply_and_undo_use_a_decision_that_is_not_saved_yet(app: LocalApp, page
     page.unroute("**/review/progress")
     page.reload()
 
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == {0: 5, 1: 5}
     expect(page.get_by_text("doesn’t show your latest change")).to_be_hidden()
     watched.faults.clear()  # The browser logs each 503.
@@ -247,7 +247,7 @@ def test_apply_only_copies_saved_values_and_keeps_drafts(app: LocalApp, page: Pa
     request = app.review(["same"] * 3, Invoice, initial=INVOICES[:3])
     save_decisions(app, request, {0: {"customer": "Acme", "total": 5}})
     page.goto(f"{app.link(request).url}&item=3")
-    ready(page)
+    all_saved(page)
     page.get_by_label("Total").fill("3")  # A draft, which must not be replaced.
     page.get_by_role("button", name=re.compile("^1 same")).click()
     heading(page, 1, 3)
@@ -261,7 +261,7 @@ def test_apply_only_copies_saved_values_and_keeps_drafts(app: LocalApp, page: Pa
     confirm(page, "Apply")
     expect(page.locator("#live")).to_be_hidden()
     heading(page, 3, 3)
-    all_kept(page)
+    all_saved(page)
     expect(page.get_by_role("button", name=re.compile("^2 same (Customer: )?Acme"))).to_be_visible()
 
 
@@ -273,7 +273,7 @@ def test_undo_restores_a_decision_that_was_saved_while_someone_typed(
     expect(page.locator(".review-saved")).to_contain_text("Offline")
     field.fill("7")
     page.unroute("**/review/progress")
-    all_kept(page)
+    all_saved(page)
     field.press("Enter")
     heading(page, 2, 2)
 
@@ -286,7 +286,7 @@ def test_undo_restores_a_decision_that_was_saved_while_someone_typed(
 
 def test_the_browser_asks_before_it_discards_what_was_typed(app: LocalApp, page: Page) -> None:
     app.open(page, app.review(texts(2), int))
-    ready(page)
+    all_saved(page)
     asks = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))"
 
     page.locator("#review-form input[name=value]").fill("5")
@@ -303,7 +303,7 @@ def test_each_of_many_long_items_shows_its_own_form(app: LocalApp, page: Page) -
         texts(32), str, initial=[f"{number} {'<' * 30_000}" for number in range(32)], max_characters=40_000
     )
     app.open(page, request)
-    ready(page)
+    all_saved(page)
 
     for number in range(1, 32):
         page.get_by_role("button", name="Next", exact=True).click()
@@ -314,7 +314,7 @@ def test_each_of_many_long_items_shows_its_own_form(app: LocalApp, page: Page) -
 def test_apply_does_not_copy_a_decision_that_the_app_has_ignored(app: LocalApp, page: Page) -> None:
     request = app.review(["same"] * 2, int, initial=[0, 0])
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held, field = hold(page, "**/review/progress"), page.locator("#review-form input[name=value]")
     field.fill("5")
     field.press("Enter")
@@ -330,20 +330,20 @@ def test_apply_does_not_copy_a_decision_that_the_app_has_ignored(app: LocalApp, 
     with page.expect_response("**/items?*"):
         held[1].continue_()
     page.unroute("**/review/progress")
-    all_kept(page)
+    all_saved(page)
 
     page.get_by_role("button", name="Apply to similar").click()
     confirm(page, "Apply")
 
     expect(page.locator("#review-send")).to_be_focused()
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == {0: 7, 1: 7}
 
 
 def test_the_page_stays_on_an_item_until_its_rows_have_changed(app: LocalApp, page: Page) -> None:
     request = app.review(texts(2), list[str], initial=[["wrong", "right"]] * 2)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held = hold(page, "**/edit*")
     page.get_by_role("button", name="Remove").first.click()
     wait_until_held(page, held, 1)
@@ -362,7 +362,7 @@ def test_a_late_reply_does_not_interrupt_typing(app: LocalApp, page: Page, butto
     request = app.review(INVOICES[:1], Invoice, initial=INVOICES[:1])
     save_decisions(app, request, {0: INVOICES[0]})
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held = hold(page, slow_call)
     page.get_by_role("button", name=button).first.click()
     wait_until_held(page, held, 1)
@@ -371,7 +371,7 @@ def test_a_late_reply_does_not_interrupt_typing(app: LocalApp, page: Page, butto
         route.continue_()
     if button == "Submit":
         expect(page.locator("#live")).to_contain_text("wasn’t submitted")
-    all_kept(page)
+    all_saved(page)
     page.keyboard.type(" sons and daughters")
 
     expect(page.get_by_label("Customer")).to_have_value("Firm and sons and daughters")
@@ -379,7 +379,7 @@ def test_a_late_reply_does_not_interrupt_typing(app: LocalApp, page: Page, butto
 
 def test_an_item_that_loads_late_does_not_interrupt_typing(app: LocalApp, page: Page) -> None:
     app.open(page, app.review(INVOICES, Invoice, initial=INVOICES))
-    ready(page)
+    all_saved(page)
     held = hold(page, "**/items?*")
     page.get_by_role("button", name="Save and continue").click()
     heading(page, 2, 4)
@@ -396,7 +396,7 @@ def test_an_item_that_loads_late_does_not_interrupt_typing(app: LocalApp, page: 
 
 def test_a_field_keeps_the_focus_if_its_own_item_loads_late(app: LocalApp, page: Page) -> None:
     app.open(page, app.review(INVOICES[:1], Invoice, initial=INVOICES[:1]))
-    ready(page)
+    all_saved(page)
     page.get_by_label("Customer").fill("Wrong")
     with page.expect_request_finished(lambda request: "/items?" in request.url):
         page.get_by_role("button", name="Save and continue").click()
@@ -413,7 +413,7 @@ def test_a_field_keeps_the_focus_if_its_own_item_loads_late(app: LocalApp, page:
 def test_repeated_saves_during_a_stall_do_not_decide_the_next_item(app: LocalApp, page: Page) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held, save = hold(page, "**/review/progress"), page.get_by_role("button", name="Save and continue")
     start = datetime.now(timezone.utc)
     for seconds in range(2):
@@ -435,7 +435,7 @@ def test_repeated_saves_during_a_stall_do_not_decide_the_next_item(app: LocalApp
 def test_typing_the_next_decision_does_not_undo_the_last_one(app: LocalApp, page: Page) -> None:
     request = app.review(texts(3), str)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.locator("#value").fill("A red door")
     page.keyboard.press("Control+Enter")
     heading(page, 2, 3)
@@ -451,7 +451,7 @@ def test_typing_the_next_decision_does_not_undo_the_last_one(app: LocalApp, page
 def test_pressing_enter_twice_saves_one_item(app: LocalApp, page: Page) -> None:
     request = app.review(texts(3), int, initial=[7, 7, 7])
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.clock.set_fixed_time(datetime.now(timezone.utc))
     page.locator("#value").fill("3")
     page.keyboard.press("Enter")

@@ -7,7 +7,7 @@ import json
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
-from tests.acceptance.reviews import INVOICES, Invoice, all_kept, confirm, heading, ready, save_decisions, texts
+from tests.acceptance.reviews import INVOICES, Invoice, all_saved, confirm, heading, save_decisions, texts
 from tests.support.browser import (
     Watched,
     accepted,
@@ -24,7 +24,7 @@ def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser:
     context = browser.new_context()
     page = context.new_page()
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     context.set_offline(True)
     page.keyboard.press("y")
     page.keyboard.press("n")
@@ -37,7 +37,7 @@ def test_decisions_made_offline_are_sent_by_the_next_tab(app: LocalApp, browser:
     app.open(page, request)
 
     expect(page.locator("#review-decided")).to_have_text("2")
-    ready(page)
+    all_saved(page)
     assert app.decisions(request) == {0: True, 1: False}
     context.close()
 
@@ -47,7 +47,7 @@ def test_an_unsaved_decision_never_overwrites_a_correction_in_another_window(app
     with browser.new_context() as context:
         first, second = context.new_page(), context.new_page()
         app.open(first, request)
-        ready(first)
+        all_saved(first)
         held = hold(first, "**/review/progress*")
         first.keyboard.press("y")
         wait_until_held(first, held, 1)
@@ -55,15 +55,15 @@ def test_an_unsaved_decision_never_overwrites_a_correction_in_another_window(app
         heading(first, 3, 3)
 
         second.goto(f"{request.form_url}&item=2")
-        ready(second)
+        all_saved(second)
         second.keyboard.press("n")
-        all_kept(second)
+        all_saved(second)
         assert app.decisions(request) == {0: True, 1: False}
 
         first.keyboard.press("y")
         first.route("**/review/progress*", lambda route: route.continue_())
         held[0].continue_()
-        all_kept(first)
+        all_saved(first)
         assert app.decisions(request) == {0: True, 1: False, 2: True}
         expect(first.get_by_role("button", name="Item 1 Reject")).to_be_visible()
 
@@ -75,7 +75,7 @@ def test_submitting_includes_the_unsaved_correction_of_a_closed_tab(app: LocalAp
         kept, closed = context.new_page(), context.new_page()
         for page in (kept, closed):
             app.open(page, request)
-            ready(page)
+            all_saved(page)
         kept.evaluate("Object.defineProperty(document, 'hidden', { value: true })")  # Stops its polls.
         closed.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
         closed.keyboard.press("n")
@@ -98,7 +98,7 @@ def test_a_correction_replaces_a_mistake_that_another_tab_has_taken_over(
         working, idle = context.new_page(), context.new_page()
         for page in (working, idle):
             app.open(page, request)
-            ready(page)
+            all_saved(page)
         working.route("**/review/progress", lambda route: route.fulfill(status=503))
         held = hold(idle, "**/review/progress")
         working.get_by_label("Total").fill(mistake)
@@ -113,12 +113,12 @@ def test_a_correction_replaces_a_mistake_that_another_tab_has_taken_over(
         if is_slow:  # The other tab takes over the correction, too.
             wait_until_held(idle, held, 1)
         working.unroute("**/review/progress")
-        all_kept(working)
+        all_saved(working)
         idle.route("**/review/progress", lambda route: route.continue_())
         for route in held:
             route.continue_()
 
-        all_kept(idle)
+        all_saved(idle)
         expect(idle.get_by_label("Total")).to_have_value("7.0")
         expect(idle.locator("#live")).to_be_hidden()
     assert app.decisions(request)[0]["total"] == 7
@@ -127,7 +127,7 @@ def test_a_correction_replaces_a_mistake_that_another_tab_has_taken_over(
 def test_a_late_reply_does_not_hide_a_correction_by_someone_else(app: LocalApp, page: Page) -> None:
     request = app.review(texts(2))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held = hold(page, "**/review/progress")
     page.keyboard.press("n")
     wait_until_held(page, held, 1)
@@ -146,7 +146,7 @@ def test_reloads_during_an_outage_do_not_multiply_unsaved_decisions(app: LocalAp
     with browser.new_context() as context:
         page = context.new_page()
         app.open(page, request)
-        ready(page)
+        all_saved(page)
         page.route("**/review/progress*", lambda route: route.fulfill(status=503))
         page.keyboard.press("y")
         heading(page, 2, 3)
@@ -156,7 +156,7 @@ def test_reloads_during_an_outage_do_not_multiply_unsaved_decisions(app: LocalAp
 
         page.unroute("**/review/progress*")
         page.reload()
-        all_kept(page)
+        all_saved(page)
         assert app.decisions(request) == {0: True}
         assert page.evaluate(queues) == []
 
@@ -164,7 +164,7 @@ def test_reloads_during_an_outage_do_not_multiply_unsaved_decisions(app: LocalAp
 def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: Page) -> None:
     request = app.review(texts(3))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held = hold(page, "**/review/progress*")
     page.keyboard.press("y")
     wait_until_held(page, held, 1)
@@ -179,7 +179,7 @@ def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: P
 
     held[0].continue_()
 
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == {0: False, 2: True}
     page.keyboard.press("k")
     expect(page.locator(".review-kept")).to_have_text("Decided: Reject")
@@ -188,7 +188,7 @@ def test_a_correction_never_overtakes_an_unsaved_decision(app: LocalApp, page: P
 def test_a_correction_is_sent_when_the_tab_is_closed(app: LocalApp, page: Page) -> None:
     request = app.review(texts(3))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held = hold(page, "**/review/progress")
     for key, number in zip("yunn", (2, 1, 2, 3), strict=True):
         page.keyboard.press(key)
@@ -210,25 +210,25 @@ def test_a_review_on_a_cluster_saves_its_decisions_when_the_app_is_back(browser:
     request = app.review(texts(3))
     with browser.new_page() as page:
         page.goto(request.form_url.replace("127.0.0.1", "hitl.localhost"))
-        ready(page)
+        all_saved(page)
         page.route("**/state?*", lambda route: route.abort())
         page.keyboard.press("y")
         expect(page.get_by_text("until the app is back")).to_be_visible()
         page.evaluate("Object.defineProperty(document, 'hidden', { value: true })")  # The reviewer has moved on.
         page.unroute("**/state?*")
 
-        all_kept(page)
+        all_saved(page)
     assert app.decisions(request) == {0: True}
 
 
 def test_a_late_reply_does_not_undo_a_decision(app: LocalApp, page: Page) -> None:
     app.open(page, app.review(texts(3)))
-    ready(page)
+    all_saved(page)
     looks = hold(page, "**/progress?*")
     wait_until_held(page, looks, 1)
     read_before = looks[0].fetch()
     page.keyboard.press("y")
-    all_kept(page)
+    all_saved(page)
     with page.expect_response("**/progress?*"):
         looks[0].fulfill(response=read_before)
     page.wait_for_timeout(200)
@@ -239,14 +239,14 @@ def test_a_late_reply_does_not_undo_a_decision(app: LocalApp, page: Page) -> Non
 def test_unsaved_decisions_reach_the_review_of_the_next_run(app: LocalApp, page: Page, watched: Watched) -> None:
     first = app.review(texts(3))
     app.open(page, first)
-    ready(page)
+    all_saved(page)
     app.end_run(first)
     page.keyboard.press("y")
     expect(page.locator(".review-saved")).to_have_text("1 not saved")
     expect(page.locator("#live")).to_contain_text("If it’s asked again")
     second = app.review(texts(3))
     app.open(page, second)
-    ready(page)
+    all_saved(page)
     assert app.decisions(second) == {0: True}
     watched.faults.clear()  # The browser logs the 409.
 
@@ -256,7 +256,7 @@ def test_an_old_tab_does_not_bring_back_a_decision_that_was_corrected(app: Local
     with browser.new_context() as context:
         old, new = context.new_page(), context.new_page()
         app.open(old, first)
-        ready(old)
+        all_saved(old)
         old.route("**/review/progress", lambda route: route.fulfill(status=503))
         old.keyboard.press("y")
         expect(old.locator(".review-saved")).to_contain_text("Offline")
@@ -264,9 +264,9 @@ def test_an_old_tab_does_not_bring_back_a_decision_that_was_corrected(app: Local
         app.end_run(first)
         second = app.review(texts(3))
         new.goto(f"{app.link(second).url}&item=1")
-        ready(new)
+        all_saved(new)
         new.keyboard.press("n")
-        all_kept(new)
+        all_saved(new)
         app.end_run(second)
         old.evaluate("dispatchEvent(new Event('pagehide'))")
         old.close()
@@ -275,14 +275,14 @@ def test_an_old_tab_does_not_bring_back_a_decision_that_was_corrected(app: Local
         third = app.review(texts(3))
         app.open(new, third)
 
-        ready(new)
+        all_saved(new)
         assert app.decisions(third) == {0: False}
 
 
 def test_a_reviewer_is_told_if_the_browser_cannot_store_decisions(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(3))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.evaluate("""() => {
       for (let size = 2 ** 22; size >= 1; size /= 2) try { localStorage[size] = "x".repeat(size); } catch {}
     }""")
@@ -292,7 +292,7 @@ def test_a_reviewer_is_told_if_the_browser_cannot_store_decisions(app: LocalApp,
 
     page.unroute("**/review/progress")
 
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == {0: True}
     page.evaluate("localStorage.clear()")
     watched.faults.clear()  # The browser logs each 503.
@@ -303,7 +303,7 @@ def test_a_decision_from_before_a_reload_is_shown_even_if_polls_fail(
 ) -> None:
     request = app.review(texts(2))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=503))
     page.keyboard.press("n")
     expect(page.locator(".review-saved")).to_contain_text("Offline")
@@ -311,7 +311,7 @@ def test_a_decision_from_before_a_reload_is_shown_even_if_polls_fail(
     page.reload()
     page.unroute("**/review/progress")
 
-    all_kept(page)
+    all_saved(page)
     expect(page.locator("#review-decided")).to_have_text("1")
     page.unroute("**/progress?*")
     watched.faults.clear()  # The browser logs each 503.
@@ -330,7 +330,7 @@ def sent_after_a_hang(page: Page, count: int, max_characters: int) -> list[int]:
         sizes.append(len(json.loads(body)["decisions"]))
         route.fulfill(status=413) if len(body) > max_characters else route.continue_()  # Like a proxy.
 
-    ready(page)
+    all_saved(page)
     page.route("**/review/progress", forward)
     for number in range(1, count + 1):
         expect(page.locator("#review-heading")).to_contain_text(f"Item {number} ")
@@ -339,7 +339,7 @@ def sent_after_a_hang(page: Page, count: int, max_characters: int) -> list[int]:
             page.get_by_role("button", name="Next", exact=True).click()
     wait_until_held(page, held, 1)
     held[0].continue_()
-    all_kept(page)
+    all_saved(page)
     return sizes
 
 
@@ -364,7 +364,7 @@ def test_old_browser_storage_from_an_outage_does_not_overwrite_a_correction(
 ) -> None:
     request = app.review(texts(4))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=503))
     for number in range(1, 4):
         heading(page, number, 4)
@@ -372,13 +372,13 @@ def test_old_browser_storage_from_an_outage_does_not_overwrite_a_correction(
         page.keyboard.press("y")
         expect(page.locator(".review-saved")).to_have_text(f"Offline: {number} on this device")
     page.unroute("**/review/progress")
-    all_kept(page)
+    all_saved(page)
     save_decisions(app, request, {1: False})
 
     page.evaluate("old => Object.assign(localStorage, old)", storage)
     page.reload()
 
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request) == {0: True, 1: False, 2: True}
     watched.faults.clear()  # The browser logs each 503.
 
@@ -386,17 +386,17 @@ def test_old_browser_storage_from_an_outage_does_not_overwrite_a_correction(
 def test_a_decision_that_is_sent_again_does_not_hide_those_of_others(app: LocalApp, page: Page) -> None:
     request = app.review(texts(2))
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     held = hold(page, "**/review/progress")
     page.keyboard.press("y")
     wait_until_held(page, held, 1)
     storage = page.evaluate("({ ...localStorage })")
     held[0].continue_()
     page.unroute("**/review/progress")
-    all_kept(page)
+    all_saved(page)
     page.evaluate("old => Object.assign(localStorage, old)", storage)
     page.reload()
-    all_kept(page)
+    all_saved(page)
 
     save_decisions(app, request, {1: True})
 
@@ -409,7 +409,7 @@ def test_one_invalid_decision_does_not_discard_others_from_an_outage(
 ) -> None:
     request = app.review(INVOICES, Invoice, initial=INVOICES)
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=503))
     for number, total in enumerate(("1", "2", "3 EUR", "4"), 1):
         heading(page, number, 4)
@@ -420,7 +420,7 @@ def test_one_invalid_decision_does_not_discard_others_from_an_outage(
     page.unroute("**/review/progress")
     page.reload()
     expect(page.locator("#live")).to_contain_text("Item 3 wasn’t saved")
-    all_kept(page)
+    all_saved(page)
     assert {number: each["total"] for number, each in app.decisions(request).items()} == {0: 1, 1: 2, 3: 4}
     watched.faults.clear()  # The browser logs each error.
 
@@ -430,7 +430,7 @@ def test_an_invalid_correction_does_not_discard_the_decision_before_it(
 ) -> None:
     request = app.review(INVOICES[:1], Invoice, initial=INVOICES[:1])
     app.open(page, request)
-    ready(page)
+    all_saved(page)
     page.route("**/review/progress", lambda route: route.fulfill(status=503))
     for total in ("5", "7 EUR"):
         page.get_by_label("Total").fill(total)
@@ -440,7 +440,7 @@ def test_an_invalid_correction_does_not_discard_the_decision_before_it(
     page.unroute("**/review/progress")
 
     expect(page.locator("#live")).to_contain_text("Item 1 wasn’t saved")
-    all_kept(page)
+    all_saved(page)
     assert app.decisions(request)[0]["total"] == 5
     watched.faults.clear()  # The browser logs each error.
 
@@ -451,16 +451,16 @@ def test_a_correction_counts_after_the_browser_has_gone_back_in_time(app: LocalA
         fast = context.new_page()
         fast.add_init_script("{ const { now } = Date; Date.now = () => now() + 300_000; }")
         app.open(fast, request)
-        ready(fast)
+        all_saved(fast)
         fast.keyboard.press("y")
-        all_kept(fast)
+        all_saved(fast)
         fast.evaluate("localStorage['hitl-device'] = localStorage['hitl-device'].replace(/ .*/, ' 1')")
         fast.close()
         page = context.new_page()
         page.goto(f"{request.form_url}&item=1")
-        ready(page)
+        all_saved(page)
 
         page.keyboard.press("n")
 
-        all_kept(page)
+        all_saved(page)
     assert app.decisions(request) == {0: False}
