@@ -75,7 +75,7 @@ class LargeObjects:
                     backend.bulk, path, parts, chunk_size=PART_BYTES, max_concurrency=_PARTS_AT_ONCE
                 )
         except ERRORS as error:
-            raise backend.unavailable("write", path, error) from None
+            raise backend.handle_failure("write", path, error) from None
 
     async def put_stream(self, path: str, chunks: AsyncIterable[bytes]) -> None:
         """Writes bytes as they arrive, a part at a time. Nobody sees the object before it is complete.
@@ -103,7 +103,7 @@ class LargeObjects:
         except ERRORS as error:
             if error in failures:
                 raise
-            raise backend.unavailable("write", path, error) from None
+            raise backend.handle_failure("write", path, error) from None
 
     async def stream(self, path: str, start: int, end: int) -> AsyncIterator[bytes]:
         """Reads the bytes of an object from `start` up to but not including `end`, in chunks."""

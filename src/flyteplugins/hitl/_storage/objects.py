@@ -207,7 +207,7 @@ class Backend:
         except _EXISTS:
             raise ObjectExists(path) from None
         except ERRORS as error:
-            raise self.unavailable("write", path, error) from None
+            raise self.handle_failure("write", path, error) from None
 
     async def get(self, path: str) -> bytes | None:
         """Reads a small object, or returns `None` if there is none."""
@@ -354,13 +354,13 @@ class Backend:
                     if pause is None or isinstance(error, _PERMANENT_ERRORS):
                         break
                     await asyncio.sleep(jitter(pause))
-            raise self.unavailable(verb, path, last_error)
+            raise self.handle_failure(verb, path, last_error)
 
         try:
             async with store_slot():
                 return await with_timeout(CALL_SECONDS, tries())
         except asyncio.TimeoutError:
-            raise self.unavailable(verb, path, last_error) from None
+            raise self.handle_failure(verb, path, last_error) from None
 
     async def with_timeout(self, call: Callable[[], Awaitable[T]], verb: str, path: str) -> T:
         """Makes a call with the standard timeout."""
@@ -368,10 +368,14 @@ class Backend:
             async with store_slot():
                 return await with_timeout(CALL_SECONDS, call())
         except asyncio.TimeoutError:
-            raise self.unavailable(verb, path, None) from None
+            raise self.handle_failure(verb, path, None) from None
 
-    def unavailable(self, verb: str, path: str, error: Exception | None) -> StoreUnavailable:
-        """The error for a call that failed, or that took too long if `error` is `None`."""
+    def handle_failure(self, verb: str, path: str, error: Exception | None) -> StoreUnavailable:
+        """Reconnects if a server has replied with an error, and returns the error to raise.
+
+        Args:
+            error: Why the call failed, or `None` if it took too long.
+        """
         retry_for_seconds = math.inf
         if error is None:
             problem = f"no answer within {CALL_SECONDS:g} seconds. {_TRY_AGAIN}"

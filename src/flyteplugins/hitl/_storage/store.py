@@ -152,7 +152,7 @@ class Store:
             await asyncio.sleep(jitter(pause))
         if isinstance(unclear, StoreUnavailable):
             raise unclear
-        raise self.backend.unavailable("write", path, unclear)
+        raise self.backend.handle_failure("write", path, unclear)
 
     async def read(
         self, path: str, kind: type[RecordT], shorten: Callable[[RecordT], RecordT] | None = None
