@@ -630,6 +630,26 @@ def test_repeated_answers_count_toward_the_share_of_a_local_store(
         assert any("its share" in client.post("/submit/json", json=body).text for body in bodies)
 
 
+def test_throttled_answers_to_many_questions_do_not_hold_up_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, answers_before_pauses=0, pause_between_answers=120)
+    with local_app(str(tmp_path)) as app, httpx.Client(base_url=app.endpoint, timeout=20) as client:
+
+        def body(link: Question) -> dict[str, str]:
+            return {"request_id": link.request_id, "token": link.token, "value": "x"}
+
+        links = [app.ask(str, name=f"validated {number}", validate=bool) for number in range(6)]
+        with ExitStack() as waiting:
+            senders = [waiting.enter_context(socket.create_connection(("127.0.0.1", app.port))) for _ in links]
+            for sender, sent in zip(senders, (json.dumps(body(link)).encode() for link in links), strict=True):
+                sender.sendall(b"POST /submit/json HTTP/1.1\r\nContent-Length: %d\r\n\r\n%b" % (len(sent), sent))
+            assert client.post("/submit/json", json=body(app.ask(str))).status_code == 200
+            refused = select.select(senders, [], [], 20)[0]
+            assert refused[0].recv(12).endswith(b"429")
+    assert len(list(tmp_path.glob("pending-answers/*/*/*.json"))) <= 2
+
+
 def test_table_answer_with_too_many_timestamps_is_rejected(site: Site) -> None:
     link = site.ask(pd.DataFrame, initial=pd.DataFrame({name: [pd.Timestamp(0)] for name in "ab"}))
     changes = {"added": [[None, None]] * 50_000, "edited": [[0, 0, None]]}

@@ -19,6 +19,7 @@ _CONSTANTS = {
     "busy_workflow": "_workflow.runtime._MAX_EXTRA_SECONDS",
     "checking_formats": "_forms.validation._FORMAT_SECONDS",
     "pause_between_answers": "_events.answers._TURN_SECONDS",
+    "answers_before_pauses": "_events.answers.UNTHROTTLED_ANSWERS",
     "silent_client": "app.server.SILENT_SECONDS",
 }
 

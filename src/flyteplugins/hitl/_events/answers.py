@@ -7,8 +7,9 @@ import getpass
 import hashlib
 import inspect
 import itertools
+import threading
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Literal
@@ -227,7 +228,10 @@ def invalid_answer(problems: Sequence[ValidationProblem]) -> InvalidAnswer:
 
 UNTHROTTLED_ANSWERS = 100
 """People correct an answer a few times. After this many answers, a program is probably trying in a loop, and everyone
-has to take turns. So the workflow and the store keep up, and nobody is locked out."""
+has to take turns, so that the workflow and the store keep up."""
+
+_throttled_answers = threading.Semaphore(2)
+"""Limits the answers that wait for their turn in this process. Each holds resources that other questions need."""
 
 _TURN_SECONDS = 2.0
 _MAX_TURNS = 5
@@ -277,6 +281,13 @@ class Check:
         return () if self.verdict is None else self.verdict.errors
 
 
+def _too_many_answers() -> TooManyRequests:
+    return TooManyRequests(
+        "Too many answers are being sent right now, so yours wasn't saved. Try again in "
+        f"{TooManyRequests.retry_after_seconds} seconds."
+    )
+
+
 class PendingAnswers:
     """The answers to one request that the workflow has to validate."""
 
@@ -311,16 +322,26 @@ class PendingAnswers:
             raise StoreUnavailable(f"Some answers in {self._folder} are missing. Check that the store is up.")
         earlier = [number for number, entry in zip(recent, entries, strict=True) if entry.nonce == response.nonce]
         is_closed = bool(entries) and entries[-1].response is None
-        if not earlier and (is_closed or not is_in_time):
+        if earlier:
+            answer, check = await self._store_answer(response), await self.check(earlier[0])
+            return None if check is None else replace(check, response=answer)
+        if is_closed or not is_in_time:
             return None
-        if not earlier:
-            await self._store.backend.check_room(self._folder, other_files=2 * length)  # Entries and verdicts.
+        await self._store.backend.check_room(self._folder, other_files=2 * length)  # Entries and verdicts.
+        with ExitStack() as turn:
+            if length >= UNTHROTTLED_ANSWERS:
+                if not _throttled_answers.acquire(blocking=False):
+                    raise _too_many_answers()
+                turn.callback(_throttled_answers.release)
+            return await self._append(await self._store_answer(response), length)
+
+    async def _store_answer(self, response: Response) -> Response:
         answer, _ = await self._store.create(self._answer_path(response), response)
         if not await in_thread(is_resend, self._request.question, answer, response):
             raise reused_key_error()
-        if earlier:
-            check = await self.check(earlier[0])
-            return None if check is None else replace(check, response=answer)
+        return answer
+
+    async def _append(self, answer: Response, length: int) -> Check | None:
         without_value = answer.model_copy(update={"value": None, "rows": None})
         pending = PendingAnswer(nonce=answer.nonce, request_id=answer.request_id, response=without_value)
         for number in range(length, max(length, UNTHROTTLED_ANSWERS) + _MAX_TURNS):
@@ -332,10 +353,7 @@ class PendingAnswers:
                 return None
             if entry.nonce == answer.nonce:
                 return Check(number=number, response=answer)
-        raise TooManyRequests(
-            "Too many answers to this question are being sent right now, so yours wasn't saved. Try again in "
-            f"{TooManyRequests.retry_after_seconds} seconds."
-        )
+        raise _too_many_answers()
 
     def path_of(self, number: int) -> str:
         return self._answers.path_of(number)
