@@ -132,7 +132,55 @@ def test_unread_replies_without_credentials_take_few_temporary_files(tmp_path: P
         for each in Path(f"/proc/{script.pid}/fd").iterdir():
             with suppress(FileNotFoundError):
                 files.append(each.readlink().name)
-    assert sum(name.endswith("(deleted)") for name in files) <= 8
+    assert 1 <= sum(name.endswith("(deleted)") for name in files) <= 8
+
+
+def kernel_queues(port: int) -> tuple[int, int]:
+    """The bytes in the send and receive queues of the sockets on a port. They count toward a memory limit."""
+    rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    queues = [row[4].split(":") for row in rows if row[1].endswith(f":{port:04X}")]
+    return sum(int(unsent, 16) for unsent, _ in queues), sum(int(unread, 16) for _, unread in queues)
+
+
+def slow_reader(port: int) -> socket.socket:
+    client = socket.socket()
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
+    client.connect(("127.0.0.1", port))
+    return client
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
+def test_a_client_cannot_grow_the_kernels_receive_buffer(app: LocalApp) -> None:
+    megabyte = bytes(1 << 20)
+    with slow_reader(app.port) as client:
+        # The app discards this body quickly, so Linux would make the buffer larger.
+        client.sendall(b"GET /health HTTP/1.1\r\nContent-Length: %d\r\n\r\n" % (40 << 20))
+        for _ in range(40):
+            client.sendall(megabyte)
+        for _ in range(8):  # With these replies unread, the app stops reading.
+            time.sleep(0.2)
+            client.sendall(b"GET /static/x/review.js HTTP/1.1\r\n\r\n")
+        time.sleep(0.2)
+        client.sendall(b"GET /health HTTP/1.1\r\nContent-Length: 999999999\r\n\r\n")
+        client.settimeout(0.5)
+        with suppress(OSError):
+            for _ in range(40):
+                client.sendall(megabyte)
+        assert kernel_queues(app.port)[1] <= 256 * 1024
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
+@pytest.mark.parametrize("drops_packets", [False, True])
+def test_the_kernel_discards_unread_replies_of_closed_connections(app: LocalApp, drops_packets: bool) -> None:
+    with connected(app.port) if drops_packets else slow_reader(app.port) as client:
+        if drops_packets:
+            client.setsockopt(socket.IPPROTO_IP, 21, 255)  # `IP_MINTTL`
+        client.sendall(b"GET /static/x/review.js HTTP/1.1\r\nConnection: close\r\n\r\n")
+        httpx.get(f"{app.endpoint}/static/x/review.js", timeout=20)
+        end = time.monotonic() + 20
+        while kernel_queues(app.port)[0] and time.monotonic() < end:
+            time.sleep(0.1)
+        assert not kernel_queues(app.port)[0]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="changes the limits of another process")

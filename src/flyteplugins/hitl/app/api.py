@@ -25,6 +25,7 @@ from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
 from .state import (
     PROOF_SECONDS,
+    READINESS_CHECKS,
     AppState,
     ResponsePath,
     SubmissionNumber,
@@ -205,7 +206,7 @@ async def health(http_request: HttpRequest) -> Health:
 @router.get("/ready", summary="Check that the app can use its store")
 async def ready(http_request: HttpRequest) -> Ready:
     """Reads from the store each time, and writes to it once a minute. Don't restart the app when this fails."""
-    admit(http_request, "readiness checks")
+    admit(http_request, READINESS_CHECKS)
     state = state_of(http_request)
 
     async def check() -> str:

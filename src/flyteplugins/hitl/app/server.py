@@ -38,7 +38,7 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import ANYONE, Proofs, max_connections, running_servers
+from .state import ANYONE, READINESS_CHECKS, Proofs, max_connections, running_servers
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -57,7 +57,11 @@ _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. E
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
 
 _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. asyncio would read 256 KiB.
+
+# The kernel's buffers count toward the process's memory limit.
 _UNSENT_BYTES = 128 * 1024
+_UNREAD_BYTES = 128 * 1024  # Linux doubles this. Without a limit, a client can grow the buffer to many megabytes.
+_LAST_ACK_MILLISECONDS = 500
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
@@ -79,9 +83,11 @@ class Connection(HttpToolsProtocol):
         super().connection_made(transport)
         self.active_at = self.made_at = time.monotonic()
         transport.max_size = _READ_BYTES  # type: ignore[attr-defined]
-        with suppress(AttributeError, OSError):  # Not all systems have this option.
+        connection = transport.get_extra_info("socket")
+        with suppress(AttributeError, OSError):  # Not all systems have the second option.
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UNREAD_BYTES)
             # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
-            transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)
         self._check = self.loop.call_later(SILENT_SECONDS, self._abort_if_silent)
         if len(self.connections) > max_connections():
             self._make_room()
@@ -92,6 +98,7 @@ class Connection(HttpToolsProtocol):
             # After a reset, uvicorn leaves this timer running, which keeps the last request in memory.
             self.timeout_keep_alive_task.cancel()
         self._request_state()["has_hung_up"] = True
+        self._discard_unread_reply()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
@@ -167,6 +174,22 @@ class Connection(HttpToolsProtocol):
             linger = struct.pack("ii", is_on, 0)
             with suppress(OSError):  # The connection may be closed already.
                 self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
+
+    def _discard_unread_reply(self) -> None:
+        """Linux keeps the unread reply of a closed connection for minutes, and nothing limits how many there are.
+
+        So other users of the machine could use up the process's memory. Replies that need no credentials are small,
+        and a client on the same machine has received them by now, unless it refuses to.
+        """
+        cycle: RequestResponseCycle | None = self.cycle
+        owner = cycle.scope["state"].get("last_owner", ANYONE) if cycle else ANYONE
+        is_local = self.client is not None and self.client[0].startswith(("127.", "::1"))
+        if sys.platform == "linux" and is_local and owner in (ANYONE, READINESS_CHECKS):
+            connection = self.transport.get_extra_info("socket")
+            with suppress(OSError):
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _LAST_ACK_MILLISECONDS)
+                if any(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 148)[144:]):  # `tcpi_notsent_bytes`
+                    self._discard_on_close(True)
 
     def _has_replied(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle

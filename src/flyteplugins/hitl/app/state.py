@@ -49,6 +49,9 @@ _ANYONE_FREE_DEBT_SECONDS = 5.0
 ANYONE = "anyone"
 """The owner of all requests without valid credentials."""
 
+READINESS_CHECKS = "readiness checks"
+"""The owner of requests for `/ready`. They need no credentials, but must not wait behind a flood."""
+
 
 running_servers: set[object] = set()
 """The apps running in this process. A script starts another one whenever its settings change."""
