@@ -98,6 +98,20 @@ async def test_long_logs_are_read_from_their_snapshot(tmp_path: Path) -> None:
 
 
 @pytest.mark.asyncio
+async def test_large_batches_of_another_app_are_skipped(tmp_path: Path) -> None:
+    """Otherwise, they would all be in memory at once."""
+    store = Store.at(str(tmp_path))
+    reader, writer = Progress(store), Progress(store)
+    await reader.add("r", batch(0))
+    await writer.add("r", batch(1))
+    for number in (2, 3):
+        await writer.add("r", Batch(nonce=f"n{number}", decided={0: str(number) * 1_100_000}, made_at=NOW))
+        (tmp_path / "progress" / "r" / f"{number:08d}.json").write_text("not to be read")
+
+    assert (await reader.review_state("r")).decided == {0: "3" * 1_100_000, 1: True}
+
+
+@pytest.mark.asyncio
 async def test_a_missing_snapshot_is_written_later(tmp_path: Path) -> None:
     store = Store.at(str(tmp_path))
     for number in range(SNAPSHOT_EVERY):

@@ -574,8 +574,8 @@ class Progress:
     async def review_state(self, request_id: str) -> ReviewState:
         if self._cache.get(request_id, ReviewState()).size > LARGE_BYTES:
             await reserve_memory()
-        state = self._cache.get(request_id) or await self._last_snapshot(request_id)
-        at_once, has_skipped = 1, False
+        state = self._cache.get(request_id) or await self._skip_to_snapshot(request_id, ReviewState())
+        at_once = 1
         while True:
             numbers = range(state.number, state.number + at_once)
             reads = (self._store.read(_batch_path(request_id, number), Batch) for number in numbers)
@@ -589,9 +589,9 @@ class Progress:
             if None in read:
                 self._cache_state(request_id, state)
                 return state
-            if state.recent_bytes > _SNAPSHOT_BYTES and not has_skipped:  # Another app may have added many more.
-                state = max(await self._last_snapshot(request_id), state, key=attrgetter("number"))
-                has_skipped = True
+            del read, batches  # Free them before reading more.
+            # Another app may have added many large entries. A snapshot follows each, so they don't have to be read.
+            state = await self._skip_to_snapshot(request_id, state)
             at_once = _CALLS_AT_ONCE
 
     async def copy(self, source_id: str, request_id: str, now: datetime) -> None:
@@ -647,10 +647,12 @@ class Progress:
         self._cache_state(request_id, state)
         return state, count - len(batch.versions)
 
-    async def _last_snapshot(self, request_id: str) -> ReviewState:
-        paths = [path async for path in self._store.paths(f"progress/{request_id}/snapshots")]
+    async def _skip_to_snapshot(self, request_id: str, known: ReviewState) -> ReviewState:
+        """The state in the last snapshot, or `known` if there is no newer one."""
+        after = _snapshot_path(request_id, known.number)
+        paths = [path async for path in self._store.paths(f"progress/{request_id}/snapshots", after)]
         snapshot = await self._store.read(paths[-1], Snapshot) if paths else None
-        return ReviewState() if snapshot is None else await in_thread(ReviewState.from_snapshot, snapshot)
+        return known if snapshot is None else await in_thread(ReviewState.from_snapshot, snapshot)
 
     def _cache_state(self, request_id: str, state: ReviewState) -> None:
         with self._caching:
