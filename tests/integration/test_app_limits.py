@@ -532,8 +532,9 @@ def test_slow_senders_of_files_do_not_block_others(site: Site, is_short: bool) -
     with ExitStack() as senders:
         for _ in range(5):
             senders.enter_context(begun_form(site, slow))
+            senders.enter_context(begun_form(site, site.ask(File)))
         fields = {"request_id": link.request_id, "token": link.token}
-        reply = site.client.post("/submit", params=fields, data=fields, files={"value": content}, timeout=30)
+        reply = site.client.post("/submit", params=fields, data=fields, files={"value": content}, timeout=10)
         assert reply.status_code == 303
 
 

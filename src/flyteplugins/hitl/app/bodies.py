@@ -534,14 +534,16 @@ async def _read_form_with_files(
 ) -> FormT:
     max_upload_bytes, limits = state_of(http_request).settings.max_upload_bytes, state_of(http_request).limits
     # The page's script uploads files separately, and its short forms must not wait for slow senders.
-    if not 0 < declared_length(http_request) <= _SMALL_BYTES:
-        # Until the reply is sent, because parsed forms must not pile up in memory.
-        await take_turn(http_request, limits.file_forms)
-    async with (
-        _spool_body(http_request, max_upload_bytes) as content,
-        turn(http_request, limits.parsed_file_forms),
-        _parse_multipart(http_request, content, min(_MAX_FILES, max_connections())) as (pairs, files),
-    ):
+    is_long = not 0 < declared_length(http_request) <= _SMALL_BYTES
+    if is_long:
+        await take_turn(http_request, limits.incoming_file_forms)
+    async with contextlib.AsyncExitStack() as stack:
+        content = await stack.enter_async_context(_spool_body(http_request, max_upload_bytes))
+        if is_long:
+            await take_turn(http_request, limits.file_forms)
+        await stack.enter_async_context(turn(http_request, limits.parsed_file_forms))
+        max_files = min(_MAX_FILES, max_connections())
+        pairs, files = await stack.enter_async_context(_parse_multipart(http_request, content, max_files))
         body: FormT = await in_thread(_form_body, kind, pairs)
         if body.request_id != request.request_id:
             raise MalformedBody("The form and its address are for different questions. Reload the page.")
