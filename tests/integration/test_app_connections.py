@@ -142,8 +142,9 @@ def kernel_queues(port: int) -> tuple[int, int]:
     return sum(int(unsent, 16) for unsent, _ in queues), sum(int(unread, 16) for _, unread in queues)
 
 
-def slow_reader(port: int) -> socket.socket:
+def slow_reader(port: int, source: str = "127.0.0.1") -> socket.socket:
     client = socket.socket()
+    client.bind((source, 0))
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
     client.connect(("127.0.0.1", port))
     return client
@@ -172,7 +173,11 @@ def test_a_client_cannot_grow_the_kernels_receive_buffer(app: LocalApp) -> None:
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
 @pytest.mark.parametrize("drops_packets", [False, True])
 def test_the_kernel_discards_unread_replies_of_closed_connections(app: LocalApp, drops_packets: bool) -> None:
-    with connected(app.port) if drops_packets else slow_reader(app.port) as client:
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        with suppress(OSError):  # Finds the machine's address on its network, if it has one. Sends nothing.
+            probe.connect(("192.0.2.1", 9))
+        source = probe.getsockname()[0]
+    with connected(app.port) if drops_packets else slow_reader(app.port, source) as client:
         if drops_packets:
             client.setsockopt(socket.IPPROTO_IP, 21, 255)  # `IP_MINTTL`
         client.sendall(b"GET /static/x/review.js HTTP/1.1\r\nConnection: close\r\n\r\n")

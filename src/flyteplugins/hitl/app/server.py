@@ -183,7 +183,8 @@ class Connection(HttpToolsProtocol):
         """
         cycle: RequestResponseCycle | None = self.cycle
         owner = cycle.scope["state"].get("last_owner", ANYONE) if cycle else ANYONE
-        is_local = self.client is not None and self.client[0].startswith(("127.", "::1"))
+        # Not the client's address, because it can send from any address of the machine.
+        is_local = self.server is not None and self.server[0].startswith(("127.", "::1"))
         if sys.platform == "linux" and is_local and owner in (ANYONE, READINESS_CHECKS):
             connection = self.transport.get_extra_info("socket")
             with suppress(OSError):
