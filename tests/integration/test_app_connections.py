@@ -167,7 +167,7 @@ def test_a_client_cannot_grow_the_kernels_receive_buffer(app: LocalApp) -> None:
         with suppress(OSError):
             for _ in range(40):
                 client.sendall(megabyte)
-        assert kernel_queues(app.port)[1] <= 256 * 1024
+        assert 0 < kernel_queues(app.port)[1] <= 256 * 1024
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
@@ -334,7 +334,9 @@ def test_a_connection_can_be_reused_right_after_a_download(app: LocalApp) -> Non
 def test_links_are_not_logged_even_at_the_lowest_level(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(1), local_app(str(tmp_path)) as app:
         link = app.ask()
-        reply_to(app, f"GET /form/{link.request_id}?token={link.token} HTTP/1.0\r\n\r\n".encode())
+        reply = reply_to(app, f"GET /form/{link.request_id}?token={link.token} HTTP/1.0\r\n\r\n".encode())
+    assert reply.startswith(b"HTTP/1.1 200")
+    assert caplog.text
     assert link.token not in caplog.text
 
 

@@ -33,7 +33,7 @@ from tests.support.pages import Page, parse_problem
 from tests.support.proxies import TRIES_PER_READ, Fault, fault_proxy, matching
 from tests.support.sites import ALWAYS, UNKNOWN_ID, Asker, FaultySite, LocalApp, Question, Site, local_app, running_site
 from tests.support.stores import RunningStore, use_env
-from tests.support.time_limits import shorten
+from tests.support.time_limits import shorten, throttle_all_answers
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
@@ -634,7 +634,8 @@ def test_repeated_answers_count_toward_the_share_of_a_local_store(
 def test_throttled_answers_to_many_questions_do_not_hold_up_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    shorten(monkeypatch, answers_before_pauses=0, pause_between_answers=120)
+    shorten(monkeypatch, pause_between_answers=120)
+    throttle_all_answers(monkeypatch)
     with local_app(str(tmp_path)) as app, httpx.Client(base_url=app.endpoint, timeout=20) as client:
 
         def body(link: Question) -> dict[str, str]:

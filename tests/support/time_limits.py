@@ -19,7 +19,6 @@ _CONSTANTS = {
     "busy_workflow": "_workflow.runtime._MAX_EXTRA_SECONDS",
     "checking_formats": "_forms.validation._FORMAT_SECONDS",
     "pause_between_answers": "_events.answers._TURN_SECONDS",
-    "answers_before_pauses": "_events.answers.UNTHROTTLED_ANSWERS",
     "silent_client": "app.server.SILENT_SECONDS",
 }
 
@@ -28,3 +27,8 @@ def shorten(monkeypatch: pytest.MonkeyPatch, **seconds: float) -> None:
     """Sets time limits in this process until the test ends."""
     for name, limit in seconds.items():
         monkeypatch.setattr(f"flyteplugins.hitl.{_CONSTANTS[name]}", limit)
+
+
+def throttle_all_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Treats each validated question as if it had already had many answers."""
+    monkeypatch.setattr("flyteplugins.hitl._events.answers.UNTHROTTLED_ANSWERS", 0)

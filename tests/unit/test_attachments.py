@@ -792,6 +792,8 @@ class TestWhatPeopleSend:
         (tmp_path / "a.json").write_text("[" + "[[[]]]," * 500_000 + "0]")
 
         assert "values" in draft_error(show.Json(tmp_path / "a.json"))
+        (tmp_path / "a.json").write_text("[" + "{}," * 160_000 + "0]")  # More objects than an answer may have.
+        assert draft(show.Json(tmp_path / "a.json")).kind == "json"
 
     def test_long_rows_with_only_commas_in_common_are_not_compared_word_by_word(self) -> None:
         before, after = (",".join(map(str, range(start, start + 90))) for start in (100, 200))

@@ -231,7 +231,7 @@ UNTHROTTLED_ANSWERS = 100
 has to take turns, so that the workflow and the store keep up."""
 
 _throttled_answers = threading.Semaphore(2)
-"""Limits the answers that wait for their turn in this process. Each holds resources that other questions need."""
+"""Limits how many throttled answers can wait in this process. Each holds resources that other questions need."""
 
 _TURN_SECONDS = 2.0
 _MAX_TURNS = 5

@@ -103,7 +103,7 @@ def _is_own_wheel(file: Path) -> bool:
         return False
     if os.name != "posix":
         return True
-    with suppress(OSError, RuntimeError):  # Another user may remove it right now, or make it a loop of links.
+    with suppress(OSError, RuntimeError):  # Another user may delete it, or replace it with a symlink loop.
         paths = (file, *file.parents, file.resolve(), *file.resolve().parents)
         # Outside of folders like /tmp, the owner chose to share the file, such as with a team.
         is_public = any(each.stat().st_mode & stat.S_IWOTH for each in paths)

@@ -358,7 +358,7 @@ class Form:
         """Like `fill`, for an earlier answer. Its rows get their old names, so that `rows` still knows their origin."""
         with validation_budget():
             pairs = tuple(islice(self._type.entries(value, ROOT), MAX_FORM_FIELDS + 1))
-        if len(pairs) > MAX_FORM_FIELDS:  # Nobody could send that form back.
+        if len(pairs) > MAX_FORM_FIELDS:  # A form this large couldn't be submitted.
             raise BodyTooLarge("The answer is too large to show in a form. Send a shorter one.")
         entries = FormEntries(pairs)
         if initial is None or value == initial:

@@ -85,6 +85,8 @@ def read_json(text: str, *, max_parts: int = MAX_PARTS) -> Any:
         ValueError: The text isn't valid JSON, is nested too deeply, or has more than `max_parts` values.
     """
     check_json_cost(text, max_parts)
+    if text.count("{") > _MAX_OBJECTS and _without_strings(text).count("{") > _MAX_OBJECTS:
+        raise ValueError(f"it has more than {_MAX_OBJECTS:,} objects")
     try:
         return json.loads(text, parse_constant=_reject_constant, object_pairs_hook=_unique_keys)
     except RecursionError:
@@ -96,8 +98,6 @@ def check_json_cost(text: str, max_parts: int) -> None:
     # Counting before parsing, because parsing blocks all threads.
     if _count_separators(text) > max_parts and _count_separators(_without_strings(text)) > max_parts:
         raise ValueError(f"it has more than {max_parts:,} values")
-    if text.count("{") > _MAX_OBJECTS and _without_strings(text).count("{") > _MAX_OBJECTS:
-        raise ValueError(f"it has more than {_MAX_OBJECTS:,} objects")
     # Deep JSON can overflow a thread's stack: on Python 3.12 and later if the stack is small, and on older versions if
     # a script has raised the recursion limit.
     may_crash = sys.version_info >= (3, 12) or sys.getrecursionlimit() > _SAFE_DEPTH

@@ -158,7 +158,7 @@ class LocalFolder:
     def is_over_share(self, path: str, other_files: int) -> bool:
         """Whether the disk is almost full and a folder, plus `other_files` small files, uses more than is left."""
         used, free = other_files * _MIN_FILE_BYTES, shutil.disk_usage(self.root).free - _MAX_WRITE_BYTES
-        # Without an inode limit, most file systems report 0 in total. CephFS reports -1 free.
+        # Without an inode limit, most file systems report 0 total inodes. CephFS reports -1 free inodes.
         if sys.platform != "win32" and (disk := os.statvfs(self.root)).f_files and disk.f_favail >= 0:
             free = min(free, disk.f_favail * _MIN_FILE_BYTES)
         if free >= _LOW_DISK_BYTES:

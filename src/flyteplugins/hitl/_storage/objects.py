@@ -56,7 +56,10 @@ REPLY_SECONDS = 5
 """How long to wait for a small reply, or for the start of a large one. That leaves time for a retry."""
 
 _CONNECT_TIMEOUT = "8s"
-"""The client divides this between a host's addresses. S3 has eight, and with two, half must fit in `REPLY_SECONDS`."""
+"""The client splits this evenly among a host's addresses, which gives each of S3's eight addresses one second.
+
+With two addresses, the first must time out before `REPLY_SECONDS`.
+"""
 
 _CLIENT_OPTIONS: dict[str, Any] = {
     "timeout": f"{REPLY_SECONDS}s",
@@ -65,7 +68,7 @@ _CLIENT_OPTIONS: dict[str, Any] = {
 }
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
-_RECONNECT_SECONDS = 10.0  # Between reconnects. New clients load certificates and credentials again.
+_RECONNECT_SECONDS = 10.0  # The minimum time between reconnects. New clients reload certificates and credentials.
 
 _BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one try.
 

@@ -323,7 +323,8 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
             # Find the owner, and queue again. Otherwise, someone could hide their credentials to get two turns at once.
             async with turn(http_request, limits.answers):
                 body = await parse(content)
-                http_request.state.owner = await owner_of(http_request, body.request_id, body.credentials)
+                owner = await owner_of(http_request, body.request_id, body.credentials)
+                http_request.state.owner = http_request.state.last_owner = owner
                 del body
             content.seek(0)
         await take_turn(http_request, limits.answers)
@@ -337,7 +338,7 @@ async def _admit_if_known(http_request: HttpRequest, text: bytes) -> None:
 
     def candidates(name: str) -> list[str]:
         found = _CREDENTIALS[name].findall(text)
-        # The value may have fields with the same names, or someone else's credentials. So the first ones win.
+        # The value may contain fields with the same names, or someone else's credentials, so the first match wins.
         return [unquote(each.decode()).replace("\\/", "/") for each in dict.fromkeys(found[:1] + found[-1:])]
 
     if hasattr(http_request.state, "owner"):

@@ -298,7 +298,7 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
 
 def is_own_port(port: int) -> bool:
     """Whether only this user listens on a port that is taken. Linux doesn't list sockets that are only bound."""
-    # From one listing, because another user could stop listening between two.
+    # Read the socket table once, because another user could stop listening between two reads.
     found = [(state, user) for local, _, state, _, user in _sockets() if local.endswith(f":{port:04X}")]
     is_listening = any(state == LISTENING for state, _ in found)
     return sys.platform != "linux" or (is_listening and all(user in (0, os.getuid()) for _, user in found))

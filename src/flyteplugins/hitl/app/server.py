@@ -61,7 +61,8 @@ _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. a
 # The kernel's buffers count toward the process's memory limit.
 _UNSENT_BYTES = 128 * 1024
 _UNREAD_BYTES = 128 * 1024  # Linux doubles this. Without a limit, a client can grow the buffer to many megabytes.
-_LAST_ACK_MILLISECONDS = 500
+_CLOSE_TIMEOUT_MILLISECONDS = 500
+_NOTSENT_BYTES_OFFSET = 144  # Of `tcpi_notsent_bytes` in Linux's `struct tcp_info`.
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
@@ -84,7 +85,7 @@ class Connection(HttpToolsProtocol):
         self.active_at = self.made_at = time.monotonic()
         transport.max_size = _READ_BYTES  # type: ignore[attr-defined]
         connection = transport.get_extra_info("socket")
-        with suppress(AttributeError, OSError):  # Not all systems have the second option.
+        with suppress(AttributeError, OSError):  # Not all systems have `TCP_NOTSENT_LOWAT`.
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UNREAD_BYTES)
             # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)
@@ -176,10 +177,10 @@ class Connection(HttpToolsProtocol):
                 self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
     def _discard_unread_reply(self) -> None:
-        """Linux keeps the unread reply of a closed connection for minutes, and nothing limits how many there are.
+        """Discards the unread reply to a local client without credentials.
 
-        So other users of the machine could use up the process's memory. Replies that need no credentials are small,
-        and a client on the same machine has received them by now, unless it refuses to.
+        Linux would keep it for minutes, so other users could exhaust the process's memory. These replies are small, so
+        a normal client already has all of it.
         """
         cycle: RequestResponseCycle | None = self.cycle
         owner = cycle.scope["state"].get("last_owner", ANYONE) if cycle else ANYONE
@@ -188,8 +189,9 @@ class Connection(HttpToolsProtocol):
         if sys.platform == "linux" and is_local and owner in (ANYONE, READINESS_CHECKS):
             connection = self.transport.get_extra_info("socket")
             with suppress(OSError):
-                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _LAST_ACK_MILLISECONDS)
-                if any(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 148)[144:]):  # `tcpi_notsent_bytes`
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _CLOSE_TIMEOUT_MILLISECONDS)
+                info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _NOTSENT_BYTES_OFFSET + 4)
+                if any(info[_NOTSENT_BYTES_OFFSET:]):
                     self._discard_on_close(True)
 
     def _has_replied(self) -> bool:
