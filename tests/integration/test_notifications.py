@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import html
 import logging
+import os
 import re
 import sys
 import time
+import traceback
 import uuid
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -63,7 +65,9 @@ def eventually(find: Callable[[], T]) -> T:
 
 
 def wait_until_shown(site: Site, request_id: str, *texts: str) -> None:
-    eventually(lambda: all(text in cli.hitl("show", request_id, store=site.store).output for text in texts))
+    # Otherwise, the command would remove these variables while another thread sends a message.
+    kept = {name: value for name, value in os.environ.items() if name.startswith("FLYTE")}
+    eventually(lambda: all(text in cli.hitl("show", request_id, store=site.store, **kept).output for text in texts))
 
 
 def links_in(message: dict[str, Any]) -> dict[str, str]:
@@ -159,6 +163,25 @@ def test_failures_are_explained_without_the_address(
     assert PASSWORD not in caplog.text
     assert not any(PASSWORD in f"{path}{path.read_text()}" for path in Path(site.store).rglob("*.json"))
     eventually(lambda: "JSON message sent" in site.client.get(event.form_url).text)
+
+
+def test_a_message_is_retried_if_the_script_removes_a_variable_at_that_moment(
+    ask: Ask, webhook: Webhook, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read, removed = type(os.environ).__getitem__, list[str]()
+
+    def remove_and_read(environ: Any, name: str) -> Any:
+        if name == "TEMPORARY" and "requests/api.py" in "".join(traceback.format_stack()):
+            removed.append(name)
+            del environ[name]
+        return read(environ, name)
+
+    monkeypatch.setenv("TEMPORARY", "1")
+    monkeypatch.setattr(type(os.environ), "__getitem__", remove_and_read)
+    ask(notify=webhook.address)
+
+    eventually(lambda: webhook.messages)
+    assert removed
 
 
 def test_a_missing_extra_is_explained(ask: Ask, site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -371,6 +371,11 @@ class SendResult:
             self.error, self.is_temporary = f"The mail server replied with code {code:d}.", code < 500
         elif isinstance(error, OSError):
             self.error, self.is_temporary = f"The connection failed ({type(error).__name__}).", True
+        elif isinstance(error, KeyError) and "getproxies_environment" in "".join(
+            traceback.format_tb(error.__traceback__)
+        ):
+            # urllib reads all variables to find a proxy, and fails if another thread removes one just then.
+            self.error, self.is_temporary = "The environment variables changed while it was being sent.", True
         elif status := re.search(r"\berror=([345]\d\d)\b", logged):
             self.error = f"The server replied with status {status[1]}."
             self.is_temporary = status[1] in ("408", "429") or status[1].startswith("5")
