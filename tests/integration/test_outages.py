@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import logging
+import os
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
@@ -73,14 +74,35 @@ async def test_the_first_question_waits_for_the_store(proxy: FaultProxy) -> None
     assert await event.status.aio() == "pending"
 
 
-async def test_retries_do_not_stay_on_the_connection_to_a_bad_server(proxy: FaultProxy) -> None:
+@pytest.mark.parametrize("fault", [Fault.status(503), Fault.status(200, b"<html>Down</html>")], ids=["503", "page"])
+async def test_retries_do_not_stay_on_the_connection_to_a_bad_server(proxy: FaultProxy, fault: Fault) -> None:
     await hitl.new_event.aio("first", data_type=bool)
     bad = set(threading.enumerate())  # The proxy has a thread for each connection.
-    proxy.fail(lambda *_: threading.current_thread() in bad, Fault.status(503), times=100_000)
+    failed: list[str] = []
+
+    def is_bad(method: str, *_: object) -> bool:
+        if threading.current_thread() in bad:
+            failed.append(method)
+        return threading.current_thread() in bad
+
+    proxy.fail(is_bad, fault, times=100_000)
 
     event = await asyncio.wait_for(hitl.new_event.aio("second", data_type=bool), 60)
 
+    assert failed
     assert await event.status.aio() == "pending"
+
+
+async def test_a_store_error_does_not_switch_to_variables_that_the_script_has_changed(proxy: FaultProxy) -> None:
+    event = await hitl.new_event.aio("deploy", data_type=bool)
+    changed = {name: "http://127.0.0.1:9" for name in os.environ if name.startswith("AWS_ENDPOINT")}
+    assert changed
+    proxy.fail(matching("GET", "/responses/"), Fault.status(503), times=25)  # Enough to fail one read.
+
+    with use_env(changed):
+        assert await asyncio.wait_for(event.status.aio(), 60) == "pending"
+        await answer(event, True)
+        assert await asyncio.wait_for(event.wait.aio(), 60) is True
 
 
 async def test_status_and_cancel_wait_for_the_store(proxy: FaultProxy) -> None:

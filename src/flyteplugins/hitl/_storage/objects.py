@@ -68,12 +68,12 @@ _CLIENT_OPTIONS: dict[str, Any] = {
 }
 _RETRY_CONFIG: RetryConfig = {"max_retries": 2, "retry_timeout": timedelta(seconds=10)}
 
-_RECONNECT_SECONDS = 10.0  # The minimum time between reconnects. New clients reload certificates and credentials.
+_UNPOOLED_SECONDS = 20.0  # Longer than `pool_idle_timeout`, so that the pooled connections close in the meantime.
 
 _BULK_BYTES = 1024 * 1024  # Larger records get all of `CALL_SECONDS` for one try.
 
 # For large objects. We can't send their parts again, so obstore has to be patient.
-_BULK_OPTIONS: dict[str, Any] = {"timeout": "60s", "connect_timeout": _CONNECT_TIMEOUT}
+_BULK_OPTIONS: dict[str, Any] = {**_CLIENT_OPTIONS, "timeout": "60s"}
 _BULK_RETRY_CONFIG: RetryConfig = {
     "max_retries": 10,
     "retry_timeout": timedelta(seconds=90),  # Longer than the timeout, or a request that hangs isn't retried.
@@ -117,26 +117,37 @@ class Backend:
         store: `None` for a folder that couldn't be created yet.
         url: The store's name in messages.
         bulk: The same object store with longer timeouts, for large objects.
+        unpooled: Variants of `store` and `bulk` that open a new connection for each request.
     """
 
     def __init__(
-        self, store: ObjectStore | None, *, url: str, folder: LocalFolder | None = None, bulk: ObjectStore | None = None
+        self,
+        store: ObjectStore | None,
+        *,
+        url: str,
+        folder: LocalFolder | None = None,
+        bulk: ObjectStore | None = None,
+        unpooled: tuple[ObjectStore, ObjectStore] | None = None,
     ) -> None:
         self.url = url
         self._store = store
         self._bulk = bulk
         self.folder = folder
-        self._open_clients: Callable[[], tuple[ObjectStore, ObjectStore]] | None = None
-        self._reconnected_at = -math.inf
+        self._unpooled = unpooled
+        self._unpooled_until = -math.inf
 
     @property
     def store(self) -> ObjectStore:
+        if self._unpooled and time.monotonic() < self._unpooled_until:
+            return self._unpooled[0]
         if self._store is None:
             self._store = cast(LocalFolder, self.folder).open()
         return self._store
 
     @property
     def bulk(self) -> ObjectStore:
+        if self._unpooled and time.monotonic() < self._unpooled_until:
+            return self._unpooled[1]
         return self._bulk or self.store
 
     def store_for(self, size: int) -> ObjectStore:
@@ -162,11 +173,14 @@ class Backend:
             client_config = cast("ClientConfig", {**client_options, **http})
             return from_url(url, client_options=client_config, retry_config=retry_config, **others)
 
-        def open_clients() -> tuple[ObjectStore, ObjectStore]:
-            return open_store(_CLIENT_OPTIONS, _RETRY_CONFIG), open_store(_BULK_OPTIONS, _BULK_RETRY_CONFIG)
+        def open_clients(**more: str) -> tuple[ObjectStore, ObjectStore]:
+            small = open_store(_CLIENT_OPTIONS | more, _RETRY_CONFIG)
+            return small, open_store(_BULK_OPTIONS | more, _BULK_RETRY_CONFIG)
 
         try:
             store, bulk = open_clients()
+            # Not on first use, because the script may change variables such as AWS_REGION for its own work.
+            unpooled = open_clients(pool_max_idle_per_host="0")
         except (BaseError, ValueError, TypeError) as error:
             raise InvalidParameter(
                 f"The store `{shown_url}` can't be opened: {_first_line(error)} {_SET_STORE}"
@@ -175,16 +189,13 @@ class Backend:
             raise InvalidParameter(
                 f"The store `{shown_url}` can't be used because the workflow and the app can't share it. {_SET_STORE}"
             )
-        backend = cls(store, url=shown_url, bulk=bulk)
-        backend._open_clients = open_clients
-        return backend
+        return cls(store, url=shown_url, bulk=bulk, unpooled=unpooled)
 
-    def _reconnect(self) -> None:
-        """Drops the open connections. Otherwise, each retry would go to the same bad server."""
-        if self._open_clients is not None and time.monotonic() > self._reconnected_at + _RECONNECT_SECONDS:
-            self._reconnected_at = time.monotonic()
-            with contextlib.suppress(BaseError, ValueError):
-                self._store, self._bulk = self._open_clients()
+    def reconnect(self) -> None:
+        """Uses a new connection for each request for a while. Otherwise, each retry would go to the same bad server."""
+        # The pooled clients get a turn in between. If the credential service is down, only they have credentials.
+        if time.monotonic() > self._unpooled_until + CALL_SECONDS:
+            self._unpooled_until = time.monotonic() + _UNPOOLED_SECONDS
 
     async def put(self, path: str, content: bytes, mode: Mode, *, is_durable: bool = True) -> None:
         """Writes a small object. Overwrites are retried. Creates aren't, because the reply may have been lost.
@@ -384,7 +395,7 @@ class Backend:
             problem = f"no answer within {CALL_SECONDS:g} seconds. {_TRY_AGAIN}"
         else:
             if "status code" in str(error):
-                self._reconnect()
+                self.reconnect()
             problem = _explain(error)
             if path.startswith("responses/") and (capability := path.removesuffix(".json").partition(".")[2]):
                 problem = problem.replace(capability, "…")  # Not the whole path, because a client may have escaped it.

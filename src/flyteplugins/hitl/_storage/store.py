@@ -196,6 +196,7 @@ class Store:
             content = await self.backend.get(path)
             if content is None or self.backend.folder is not None or not content[:100].lstrip().startswith(b"<"):
                 return content
+        self.backend.reconnect()
         shown = self.backend.display_path(path)
         raise StoreUnavailable(
             f"The store sent a web page instead of {shown}. Its server is down, or {_NOT_A_STORE}.",
