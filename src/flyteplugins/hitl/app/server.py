@@ -61,8 +61,7 @@ _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. a
 # The kernel's buffers count toward the process's memory limit.
 _UNSENT_BYTES = 128 * 1024
 _UNREAD_BYTES = 128 * 1024  # Linux doubles this. Without a limit, a client can grow the buffer to many megabytes.
-_CLOSE_TIMEOUT_MILLISECONDS = 500
-_NOTSENT_BYTES_OFFSET = 144  # Of `tcpi_notsent_bytes` in Linux's `struct tcp_info`.
+_TCP_INFO = struct.Struct("=24xI116xI")  # `tcpi_unacked` and `tcpi_notsent_bytes` in Linux's `struct tcp_info`.
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
@@ -188,10 +187,9 @@ class Connection(HttpToolsProtocol):
         is_local = self.server is not None and self.server[0].startswith(("127.", "::1"))
         if sys.platform == "linux" and is_local and owner in (ANYONE, READINESS_CHECKS):
             connection = self.transport.get_extra_info("socket")
-            with suppress(OSError):
-                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _CLOSE_TIMEOUT_MILLISECONDS)
-                info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _NOTSENT_BYTES_OFFSET + 4)
-                if any(info[_NOTSENT_BYTES_OFFSET:]):
+            with suppress(OSError, struct.error):
+                # Not `TCP_USER_TIMEOUT`. A client can delay it by making the kernel expect a long round trip.
+                if any(_TCP_INFO.unpack(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size))):
                     self._discard_on_close(True)
 
     def _has_replied(self) -> bool:
