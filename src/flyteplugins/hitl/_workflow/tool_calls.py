@@ -327,8 +327,8 @@ class ToolCall:
             event = await self._ask(number, earlier)
             request_id, self._was_asked = event.request_id, True
             decided_by, edits = await self._wait(event)
-        now = to_stable_json(self._arguments)
-        self._changes = {name: value for name, value in now.items() if self._is_edited(name)}
+        now = await in_daemon_thread(to_stable_json, self._arguments)
+        self._changes = await in_daemon_thread(self._only_edited, now)
         return CallStart(
             nonce=new_nonce(),
             origin=self._origin,
@@ -419,19 +419,19 @@ class ToolCall:
         if answer.get("remember"):
             await self._create(self._remembered_path(), Record(nonce=new_nonce()))
         as_json: Any = await in_daemon_thread(partial(self._spec.to_json, answer, is_valid=True))
-        edits = as_json["arguments"].items()
-        return "person", {name: value for name, value in edits if self._is_edited(name)}
+        return "person", await in_daemon_thread(self._only_edited, as_json["arguments"])
 
-    def _is_edited(self, name: str) -> bool:
-        return is_edited(self._proposed[name], self._bound.arguments[name])
+    def _only_edited(self, values: Mapping[str, Any]) -> dict[str, Any]:
+        """Keeps the values of the arguments that a person has edited. This can take seconds for a large edit."""
+        now = self._bound.arguments
+        return {name: value for name, value in values.items() if is_edited(self._proposed[name], now[name])}
 
     async def _validate(self, answer: Mapping[str, Any]) -> None:
         when, key = self._tool.when, self._tool.key
         if not answer["approved"]:
             return
         # The result would be recorded for the wrong call, so the edited one could run twice.
-        edits = {name: value for name, value in answer["arguments"].items() if is_edited(self._arguments[name], value)}
-        if key and edits and await self._changes_key(key, edits):
+        if key and await self._changes_key(key, answer["arguments"]):
             raise Invalid("These changes would make it a different call. Decline it, and tell the agent what to do.")
         try:
             if when:
@@ -446,9 +446,16 @@ class ToolCall:
                 logger.exception("The `when=` function of “%s” failed while it checked an approval.", self._tool.name)
             raise Invalid("The workflow couldn't check this call. Correct it, try again, or decline it.") from None
 
-    async def _changes_key(self, key: Callable[..., object], edits: Mapping[str, Any]) -> bool:
+    async def _changes_key(self, key: Callable[..., object], answered: Mapping[str, Any]) -> bool:
+        before = self._arguments
+        edits = await in_daemon_thread(
+            lambda: {name: value for name, value in answered.items() if is_edited(before[name], value)}
+        )
+        if not edits:
+            return False
         try:
-            return self._digest(await self._apply(key, edits)) != self._digest(await self._apply(key))
+            edited = await in_daemon_thread(self._digest, await self._apply(key, edits))
+            return edited != await in_daemon_thread(self._digest, await self._apply(key))
         except Exception:  # The author's function may not expect these arguments. An error would fail every retry.
             return True
 
