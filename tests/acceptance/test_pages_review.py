@@ -158,6 +158,20 @@ def test_the_next_item_scrolls_into_view(app: LocalApp, page: Page) -> None:
     expect(page.locator("#review-heading")).to_be_in_viewport()
 
 
+def test_a_small_phone_shows_the_start_of_each_item_and_its_buttons(app: LocalApp, browser: Browser) -> None:
+    with browser.new_page(viewport={"width": 360, "height": 640}, has_touch=True, is_mobile=True) as page:
+        app.open(page, app.review(["Long " * 300] * 2))
+        all_saved(page)
+        approve = page.get_by_role("button", name="Approve")
+        expect(approve).to_be_in_viewport(ratio=1)
+        page.evaluate("scrollBy(0, 800)")
+
+        approve.tap()
+
+        heading(page, 2, 2)
+        expect(page.locator("#review-heading")).to_be_in_viewport()
+
+
 def test_undo_is_off_until_the_saved_decisions_are_loaded(app: LocalApp, page: Page, watched: Watched) -> None:
     request = app.review(texts(2))
     save_decisions(app, request, {0: False})

@@ -246,8 +246,8 @@ class Review {
     const hasMoved = number !== this.number;
     this.number = number;
     this.draw(true);
-    // All forms look alike, so people could save the next item without seeing it.
-    if (hasMoved && this.forms && this.body.getBoundingClientRect().top < 0) document.getElementById("review-heading").scrollIntoView();
+    // After a long item, people could decide the next one without seeing its start.
+    if (hasMoved && this.body.getBoundingClientRect().top < 0) document.getElementById("review-heading").scrollIntoView();
     this.updateForm();
     this.list.show(number);
     this.items.fetchAhead(number);
