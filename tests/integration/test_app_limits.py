@@ -31,9 +31,20 @@ from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from tests.support.pages import Page, parse_problem
 from tests.support.proxies import TRIES_PER_READ, Fault, fault_proxy, matching
-from tests.support.sites import ALWAYS, UNKNOWN_ID, Asker, FaultySite, LocalApp, Question, Site, local_app, running_site
+from tests.support.sites import (
+    ALWAYS,
+    UNKNOWN_ID,
+    Asker,
+    FaultySite,
+    LocalApp,
+    Question,
+    Site,
+    local_app,
+    running_site,
+    throttle_all_answers,
+)
 from tests.support.stores import RunningStore, use_env
-from tests.support.time_limits import shorten, throttle_all_answers
+from tests.support.time_limits import shorten
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 

@@ -370,3 +370,8 @@ def one_reply_per_status(site: Site) -> dict[int, httpx.Response]:
         site.send_form(link, "1"),
     ]
     return {reply.status_code: reply for reply in replies}
+
+
+def throttle_all_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Treats each validated question as if it had already had many answers."""
+    monkeypatch.setattr("flyteplugins.hitl._events.answers.UNTHROTTLED_ANSWERS", 0)

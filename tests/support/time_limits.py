@@ -27,8 +27,3 @@ def shorten(monkeypatch: pytest.MonkeyPatch, **seconds: float) -> None:
     """Sets time limits in this process until the test ends."""
     for name, limit in seconds.items():
         monkeypatch.setattr(f"flyteplugins.hitl.{_CONSTANTS[name]}", limit)
-
-
-def throttle_all_answers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Treats each validated question as if it had already had many answers."""
-    monkeypatch.setattr("flyteplugins.hitl._events.answers.UNTHROTTLED_ANSWERS", 0)
