@@ -228,6 +228,17 @@ def test_long_decisions_of_many_reviews_do_not_stay_in_memory(site: Site) -> Non
     assert reset_peak_memory(site) - before < 100 * MB
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_finding_similar_items_uses_little_memory(site: Site) -> None:
+    link = site.review([[{"tag": number % 199}] * 3_000 for number in range(200)])
+    before = reset_peak_memory(site)
+
+    reply = site.client.get(f"/review/{link.request_id}/like", params={"token": link.token}, timeout=90)
+
+    assert reply.json() == {"items": [0, 199]}
+    assert memory_of(site) - before < 80 * MB
+
+
 def test_item_numbers_are_checked_before_they_are_hashed(site: Site) -> None:
     """Putting these into a set would block the app for minutes."""
     link = site.review(range(5))

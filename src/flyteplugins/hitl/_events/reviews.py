@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
-from itertools import accumulate, islice
+from itertools import accumulate, islice, pairwise
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
@@ -76,7 +76,6 @@ DECISION_LIMITS = (
 )
 
 _MAX_ROWS_BYTES = 1024 * 1024  # Enough for a few lists in each of 10,000 decisions.
-_ITEMS_AT_ONCE = 500
 _CLEANUP_SECONDS = 2.0
 
 _SUBMITTING_TTL = timedelta(seconds=30)
@@ -90,8 +89,9 @@ async def similar_items(service: Service, request: Request, number: int) -> Sequ
     (wanted,) = await service.review_items.items(review, number, 1)
     found: list[int] = []
     # In parts, because all items together may be too large for the app's memory.
-    for start in range(0, review.count, _ITEMS_AT_ONCE):
-        some = await service.review_items.items(review, start, _ITEMS_AT_ONCE)
+    bounds = [0, *accumulate(chunk.count for chunk in review.chunks)][:-1:_CALLS_AT_ONCE]
+    for start, end in pairwise([*bounds, review.count]):
+        some = await service.review_items.items(review, start, end - start)
         found += [each for each, item in enumerate(some, start) if _is_similar(item, wanted)]
     return found
 
