@@ -219,7 +219,6 @@ async def test_a_404_from_a_gateway_does_not_hide_an_outcome(proxy: FaultProxy) 
 async def test_a_file_to_show_is_downloaded_after_an_outage(
     proxy: FaultProxy, s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Both outages are in one test, because Flyte keeps using the first address of a store."""
     folder = s3_server.fresh()
     await obstore.put_async(open_store(folder), "costs.csv", b"a,b\n1,2\n")
     table = hitl.show.Table(File(path=f"{folder}/costs.csv"))
@@ -234,6 +233,19 @@ async def test_a_file_to_show_is_downloaded_after_an_outage(
     second = await hitl.new_event.aio("release", data_type=bool, show=table)
 
     assert [await first.status.aio(), await second.status.aio()] == ["pending"] * 2
+
+
+async def test_a_file_to_show_is_downloaded_again_if_a_request_hangs(
+    proxy: FaultProxy, s3_server: RunningStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder = s3_server.fresh()
+    await obstore.put_async(open_store(folder), "costs.csv", b"a,b\n1,2\n")
+    shorten(monkeypatch, download_request=1)
+    proxy.fail(matching("GET", "costs.csv"), Fault.hang(120))
+
+    asking = hitl.new_event.aio("deploy", data_type=bool, show=hitl.show.Table(File(path=f"{folder}/costs.csv")))
+
+    assert await (await asyncio.wait_for(asking, 60)).status.aio() == "pending"
 
 
 async def test_slow_tries_do_not_use_up_the_time_to_retry(proxy: FaultProxy, monkeypatch: pytest.MonkeyPatch) -> None:

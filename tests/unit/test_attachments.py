@@ -109,7 +109,7 @@ class TestStoring:
             return io.BytesIO(b"Hello")
 
         monkeypatch.setattr(File, "open_sync", download)
-        remote: File[Any] = File(path="s3://bucket/call.txt")
+        remote: File[Any] = File(path="https://example.org/call.txt")
         storing = asyncio.gather(*(store_attachments(each, blobs) for each in [remote, show.File(remote)] * 8))
         await asyncio.sleep(0)
         await store_attachments("Text", blobs)

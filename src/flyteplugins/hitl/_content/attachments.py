@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, BinaryIO, TypeVar
 
+import flyte.storage
 from pydantic import JsonValue
 
 from .._forms.files import UPLOAD_ID
@@ -29,6 +30,9 @@ HEAD_BYTES = 4096
 
 _MISSING_SECONDS = 5.0
 """How long to look for a remote file. At the start and the end of an outage, it may seem to be missing."""
+
+_REQUEST_SECONDS = 30
+"""The timeout for reading up to 4 MiB of a file in a bucket."""
 
 PDF = "application/pdf"
 SVG = "image/svg+xml"
@@ -225,13 +229,24 @@ def _open_path(path: Path, file_name: str = "") -> Source:
     return Source(content=path, media_type=media_type_of(head), file_name=_clean(file_name or path.name))
 
 
+def _open_remote(value: Any) -> Any:
+    """Opens a Flyte file. Flyte's own client waits 27 hours for a bucket, and stays connected to a bad server."""
+    scheme = value.path.partition("://")[0]
+    if scheme not in ("s3", "gs", "abfs", "abfss"):
+        return value.open_sync("rb")
+    options = flyte.storage.get_configured_fsspec_kwargs(scheme).get("client_options", {})
+    options = {**options, "timeout": f"{_REQUEST_SECONDS}s"}
+    files = flyte.storage.get_underlying_filesystem(scheme, client_options=options, skip_instance_cache=True)
+    return files.open(value.path, "rb")
+
+
 def _download(value: Any, workspace: Workspace) -> Path:
     """Downloads a file once, although it is opened to detect its type and again to convert it."""
     copy = workspace.get_folder() / f"copy-{id(value)}"
     if copy.exists():
         return copy
     try:
-        with value.open_sync("rb") as remote, copy.open("wb") as local:
+        with _open_remote(value) as remote, copy.open("wb") as local:
             shutil.copyfileobj(remote, local, 4 * 1024 * 1024)
     except Exception as error:  # Each storage library raises its own errors.
         with suppress(OSError):  # Otherwise, the next call would treat the partial file as complete.
