@@ -110,7 +110,9 @@ def test_silent_connections_neither_block_a_keeper_nor_get_an_early_reply(tmp_pa
         assert ENDED in visit(link).text
         with running_script(KEYED, home=tmp_path) as script:
             assert script.link() == link
-            assert {each.recv(1) for each in silent} == {b""}
+            for each in silent:
+                with pytest.raises(ConnectionResetError):  # After a normal close, Linux may keep the buffers.
+                    each.recv(1)
 
 
 def port_of_another_script(home: Path) -> int:
@@ -213,7 +215,7 @@ def test_a_flood_cannot_use_up_the_cpu_time_of_a_keeper(tmp_path: Path) -> None:
 
     while first in port_keepers(tmp_path):
         for _ in range(200):
-            with socket.create_connection((LOOPBACK, link.port)) as client:
+            with socket.create_connection((LOOPBACK, link.port)) as client, suppress(ConnectionResetError):
                 client.send(b"GET")
                 client.recv(1000)
 

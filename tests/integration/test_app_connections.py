@@ -125,8 +125,9 @@ def test_unread_replies_without_credentials_take_few_temporary_files(tmp_path: P
             client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
             client.connect(("127.0.0.1", port))
-            for _ in range(2):  # The first reply fits into the buffers.
-                client.sendall(sent)
+            for _ in range(4):  # The first replies fit into the buffers.
+                with suppress(ConnectionError):
+                    client.sendall(sent)
                 time.sleep(0.05)
         files = []
         for each in Path(f"/proc/{script.pid}/fd").iterdir():
@@ -186,6 +187,25 @@ def test_the_kernel_discards_unread_replies_of_closed_connections(app: LocalApp,
         while kernel_queues(app.port)[0] and time.monotonic() < end:
             time.sleep(0.1)
         assert not kernel_queues(app.port)[0]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
+def test_the_kernel_discards_data_that_arrived_out_of_order(app: LocalApp, monkeypatch: pytest.MonkeyPatch) -> None:
+    shorten(monkeypatch, silent_client=1)
+    with connected(app.port) as client:
+        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        client.setsockopt(socket.IPPROTO_IP, 21, 255)  # `IP_MINTTL`, so that it never learns of the gap.
+        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"reno")
+        for is_lost, sent in [(True, b"G"), (False, bytes(1000)), (True, b"")]:
+            # `TCP_MD5SIG`. The server drops packets that are signed.
+            key = struct.pack("=H2x4s120x2xH84x", socket.AF_INET, socket.inet_aton("127.0.0.1"), is_lost)
+            client.setsockopt(socket.IPPROTO_TCP, 14, key)
+            client.sendall(sent)
+        ends = f":{app.port:04X} 0100007F:{client.getsockname()[1]:04X}"
+        end = time.monotonic() + 15
+        while ends in Path("/proc/net/tcp").read_text() and time.monotonic() < end:
+            time.sleep(0.1)
+        assert ends not in Path("/proc/net/tcp").read_text()
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="changes the limits of another process")

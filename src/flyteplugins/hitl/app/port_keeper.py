@@ -23,6 +23,7 @@ import os
 import platform
 import selectors
 import socket
+import struct
 import subprocess
 import sys
 import time
@@ -41,18 +42,22 @@ _REPLY_SECONDS = 2.0  # How long a script waits for a keeper.
 _START_SECONDS = 30.0
 _MAX_SOCKETS = 16
 _MAX_CLIENTS = 32  # Well below any limit of open files.
+_UNREAD_BYTES = 64 * 1024
 
-_ENDED = b"""\
-HTTP/1.1 503 Service Unavailable\r
-Content-Type: text/plain; charset=utf-8\r
-Cache-Control: no-store\r
-Connection: close\r
-\r
+_MESSAGE = b"""\
 The script behind this link has ended.
 
 If you saw "Answer accepted", the script got your answer.
 If its question is still open, run the script again, and open the link that it prints.
 """
+_REPLY = b"""\
+HTTP/1.1 503 Service Unavailable\r
+Content-Type: text/plain; charset=utf-8\r
+Content-Length: %d\r
+Cache-Control: no-store\r
+Connection: close\r
+\r
+%s""" % (len(_MESSAGE), _MESSAGE)
 
 
 # In a script
@@ -204,18 +209,26 @@ def _serve_until_needed(path: Path, control: socket.socket, listener: socket.soc
             for client in ready.intersection(clients):
                 clients.remove(client)
                 with client, suppress(OSError):
-                    if b"text/html" in client.recv(65536):  # For programs, the app is simply unreachable.
-                        client.send(_ENDED)
+                    if b"text/html" in client.recv(_UNREAD_BYTES):  # For programs, the app is simply unreachable.
+                        client.send(_REPLY)
             if listener in ready:
                 if len(clients) == _MAX_CLIENTS:
                     clients.pop(0).close()
                 with suppress(OSError):
                     clients.append(listener.accept()[0])
-                    clients[-1].setblocking(False)
+                    _limit_client(clients[-1])
         return True
     finally:
         for client in clients:
             client.close()
+
+
+def _limit_client(client: socket.socket) -> None:
+    """Keeps a client from blocking this process, or filling kernel buffers that count toward its memory limit."""
+    client.setblocking(False)
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UNREAD_BYTES)
+    # Reset on close. Otherwise, Linux may keep the buffers for minutes.
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 def _readable(sockets: Iterable[socket.socket], seconds: float | None) -> set[socket.socket]:

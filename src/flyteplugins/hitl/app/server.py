@@ -61,7 +61,8 @@ _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. a
 # The kernel's buffers count toward the process's memory limit.
 _UNSENT_BYTES = 128 * 1024
 _UNREAD_BYTES = 128 * 1024  # Linux doubles this. Without a limit, a client can grow the buffer to many megabytes.
-_TCP_INFO = struct.Struct("=24xI116xI")  # `tcpi_unacked` and `tcpi_notsent_bytes` in Linux's `struct tcp_info`.
+_SO_MEMINFO = 55
+_QUEUED_BYTES = struct.Struct("=I16xI")  # `SK_MEMINFO_RMEM_ALLOC` and `SK_MEMINFO_WMEM_QUEUED` in linux/sock_diag.h.
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
@@ -86,6 +87,8 @@ class Connection(HttpToolsProtocol):
         connection = transport.get_extra_info("socket")
         with suppress(AttributeError, OSError):  # Not all systems have `TCP_NOTSENT_LOWAT`.
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UNREAD_BYTES)
+            if self._is_local():  # This also limits data in flight, which would slow down distant clients.
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _UNSENT_BYTES)
             # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)
         self._check = self.loop.call_later(SILENT_SECONDS, self._abort_if_silent)
@@ -98,7 +101,7 @@ class Connection(HttpToolsProtocol):
             # After a reset, uvicorn leaves this timer running, which keeps the last request in memory.
             self.timeout_keep_alive_task.cancel()
         self._request_state()["has_hung_up"] = True
-        self._discard_unread_reply()
+        self._discard_queued_data()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
@@ -175,22 +178,24 @@ class Connection(HttpToolsProtocol):
             with suppress(OSError):  # The connection may be closed already.
                 self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
-    def _discard_unread_reply(self) -> None:
-        """Discards the unread reply to a local client without credentials.
+    def _discard_queued_data(self) -> None:
+        """Discards what the kernel still has for or from a local client without credentials.
 
-        Linux would keep it for minutes, so other users could exhaust the process's memory. These replies are small, so
-        a normal client already has all of it.
+        Linux would keep it for minutes, so other users could exhaust the process's memory. Replies to such clients are
+        small, so a normal one already has all of it.
         """
         cycle: RequestResponseCycle | None = self.cycle
         owner = cycle.scope["state"].get("last_owner", ANYONE) if cycle else ANYONE
-        # Not the client's address, because it can send from any address of the machine.
-        is_local = self.server is not None and self.server[0].startswith(("127.", "::1"))
-        if sys.platform == "linux" and is_local and owner in (ANYONE, READINESS_CHECKS):
+        if sys.platform == "linux" and self._is_local() and owner in (ANYONE, READINESS_CHECKS):
             connection = self.transport.get_extra_info("socket")
             with suppress(OSError, struct.error):
                 # Not `TCP_USER_TIMEOUT`. A client can delay it by making the kernel expect a long round trip.
-                if any(_TCP_INFO.unpack(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size))):
+                if any(_QUEUED_BYTES.unpack(connection.getsockopt(socket.SOL_SOCKET, _SO_MEMINFO, _QUEUED_BYTES.size))):
                     self._discard_on_close(True)
+
+    def _is_local(self) -> bool:
+        # Not the client's address, because it can send from any address of the machine.
+        return self.server is not None and self.server[0].startswith(("127.", "::1"))
 
     def _has_replied(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle
