@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import flyte
 import httpx
 import obstore
 import pytest
@@ -170,6 +171,22 @@ async def test_saving_the_report_is_retried(proxy: FaultProxy, tmp_path: Path) -
             await asyncio.sleep(0.1)
 
     assert event.request_id in report.read_text()
+
+
+async def test_the_report_is_saved_again_if_a_request_hangs(
+    proxy: FaultProxy, s3_server: RunningStore, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder = s3_server.fresh()
+    shorten(monkeypatch, report=1)
+    proxy.fail(matching("PUT", "report.html"), Fault.hang(120))
+
+    async def saved() -> None:
+        while not await obstore.list(open_store(folder)).collect_async():  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
+
+    with in_task(tmp_path), entered(flyte.ctx().replace(output_path=folder)):
+        await hitl.new_event.aio("deploy", data_type=bool)
+        await asyncio.wait_for(saved(), 30)
 
 
 @pytest.mark.parametrize(("fault", "call"), [(Fault.truncate(), 2), (Fault.drop_reply(), 4), (Fault.status(503), 6)])

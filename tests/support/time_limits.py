@@ -8,6 +8,7 @@ _CONSTANTS = {
     "store_call": "_storage.objects.CALL_SECONDS",
     "missing_file": "_content.attachments._MISSING_SECONDS",
     "download_request": "_content.attachments._REQUEST_SECONDS",
+    "report": "_flyte.context._SAVE_SECONDS",
     "counted_per_try": "_events.waiter._TRY_SECONDS",
     "fork_check": "_core.concurrency._OBSTORE_SECONDS",
     "pause_between_retries": "_events.waiter._LONGEST_PAUSE",

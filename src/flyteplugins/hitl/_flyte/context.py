@@ -34,7 +34,7 @@ from flyte._task import AsyncFunctionTaskTemplate
 from flyte.models import ActionID
 
 from .._content.markdown import render_markdown
-from .._core.concurrency import background, has_flyte_loop, in_thread
+from .._core.concurrency import background, has_flyte_loop, in_thread, with_timeout
 from .._core.settings import ENDPOINT_PATTERN, TASK_VARIABLES, Settings, kind_of_pod, variable_of
 from .._events.history import RequestHistory
 from .._events.links import FormLink
@@ -327,6 +327,7 @@ _REPORT_BYTES = 10 * 1024 * 1024  # Enough for thousands of questions.
 _SAVE_PAUSE = 1.0
 """Minimum time between two saves of the report, in seconds. Flyte always saves all of it."""
 
+_SAVE_SECONDS = 60.0  # Flyte's own client waits 27 hours for a bucket.
 _LONGEST_PAUSE = 16.0
 _MAX_FAILURES = 20
 """After about four minutes, the report isn't saved until there is something new."""
@@ -473,7 +474,7 @@ async def _save_report(attempt: Attempt, content: Callable[[], str], request_id:
         try:
             # Creates the HTML in another thread first. It is cached, so little is left to do on Flyte's loop.
             await in_thread(content)
-            await flyte.report.flush.aio()
+            await with_timeout(_SAVE_SECONDS, flyte.report.flush.aio())
             failures = 0
         except Exception as error:
             failures += 1
@@ -482,7 +483,7 @@ async def _save_report(attempt: Attempt, content: Callable[[], str], request_id:
                 logger.warning(
                     "The link to the form couldn't be added to the task's report: %s. To print it, run: flyte hitl "
                     "link %s",
-                    *(error, request_id),
+                    *(str(error) or "the store didn't reply in time", request_id),
                 )
         await asyncio.sleep(min(_SAVE_PAUSE * 2**failures, _LONGEST_PAUSE))
     attempt.is_saving_report = False
