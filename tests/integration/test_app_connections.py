@@ -190,22 +190,22 @@ def test_the_kernel_discards_unread_replies_of_closed_connections(app: LocalApp,
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
-def test_the_kernel_discards_data_that_arrived_out_of_order(app: LocalApp, monkeypatch: pytest.MonkeyPatch) -> None:
-    shorten(monkeypatch, silent_client=1)
+def test_the_kernel_does_not_keep_a_connection_whose_end_is_never_confirmed(app: LocalApp) -> None:
     with connected(app.port) as client:
-        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        client.setsockopt(socket.IPPROTO_IP, 21, 255)  # `IP_MINTTL`, so that it never learns of the gap.
-        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"reno")
-        for is_lost, sent in [(True, b"G"), (False, bytes(1000)), (True, b"")]:
-            # `TCP_MD5SIG`. The server drops packets that are signed.
-            key = struct.pack("=H2x4s120x2xH84x", socket.AF_INET, socket.inet_aton("127.0.0.1"), is_lost)
-            client.setsockopt(socket.IPPROTO_TCP, 14, key)
-            client.sendall(sent)
+        client.setsockopt(socket.IPPROTO_IP, 21, 255)  # `IP_MINTTL`
+        client.shutdown(socket.SHUT_WR)
         ends = f":{app.port:04X} 0100007F:{client.getsockname()[1]:04X}"
         end = time.monotonic() + 15
         while ends in Path("/proc/net/tcp").read_text() and time.monotonic() < end:
             time.sleep(0.1)
         assert ends not in Path("/proc/net/tcp").read_text()
+
+
+def test_a_client_without_credentials_can_read_until_the_end_of_the_stream(app: LocalApp) -> None:
+    with connected(app.port) as client, client.makefile("rb") as reply:
+        client.sendall(b"GET /static/x/review.js HTTP/1.0\r\n\r\n")
+        time.sleep(0.5)
+        assert reply.read().endswith(httpx.get(f"{app.endpoint}/static/x/review.js", timeout=20).content)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="changes the limits of another process")

@@ -61,8 +61,6 @@ _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. a
 # The kernel's buffers count toward the process's memory limit.
 _UNSENT_BYTES = 128 * 1024
 _UNREAD_BYTES = 128 * 1024  # Linux doubles this. Without a limit, a client can grow the buffer to many megabytes.
-_SO_MEMINFO = 55
-_QUEUED_BYTES = struct.Struct("=I16xI")  # `SK_MEMINFO_RMEM_ALLOC` and `SK_MEMINFO_WMEM_QUEUED` in linux/sock_diag.h.
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
@@ -101,7 +99,7 @@ class Connection(HttpToolsProtocol):
             # After a reset, uvicorn leaves this timer running, which keeps the last request in memory.
             self.timeout_keep_alive_task.cancel()
         self._request_state()["has_hung_up"] = True
-        self._discard_queued_data()
+        self._reset_if_anonymous()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
@@ -178,20 +176,18 @@ class Connection(HttpToolsProtocol):
             with suppress(OSError):  # The connection may be closed already.
                 self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
-    def _discard_queued_data(self) -> None:
-        """Discards what the kernel still has for or from a local client without credentials.
+    def _reset_if_anonymous(self) -> None:
+        """Resets the connection of a local client without credentials.
 
-        Linux would keep it for minutes, so other users could exhaust the process's memory. Replies to such clients are
-        small, so a normal one already has all of it.
+        After a normal close, a client can make Linux keep the socket and its buffers for minutes. So other users could
+        exhaust the process's memory. Replies to such clients are small, so a normal one already has all of it.
         """
         cycle: RequestResponseCycle | None = self.cycle
         owner = cycle.scope["state"].get("last_owner", ANYONE) if cycle else ANYONE
-        if sys.platform == "linux" and self._is_local() and owner in (ANYONE, READINESS_CHECKS):
-            connection = self.transport.get_extra_info("socket")
-            with suppress(OSError, struct.error):
-                # Not `TCP_USER_TIMEOUT`. A client can delay it by making the kernel expect a long round trip.
-                if any(_QUEUED_BYTES.unpack(connection.getsockopt(socket.SOL_SOCKET, _SO_MEMINFO, _QUEUED_BYTES.size))):
-                    self._discard_on_close(True)
+        if self._is_local() and owner in (ANYONE, READINESS_CHECKS):
+            self._discard_on_close(True)
+            with suppress(OSError):  # With this first, the client reads the end of the stream instead of an error.
+                self.transport.get_extra_info("socket").shutdown(socket.SHUT_WR)
 
     def _is_local(self) -> bool:
         # Not the client's address, because it can send from any address of the machine.
