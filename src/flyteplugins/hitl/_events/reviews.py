@@ -89,8 +89,8 @@ async def similar_items(service: Service, request: Request, number: int) -> Sequ
     (wanted,) = await service.review_items.items(review, number, 1)
     found: list[int] = []
     # In parts, because all items together may be too large for the app's memory.
-    bounds = [0, *accumulate(chunk.count for chunk in review.chunks)][:-1:_CALLS_AT_ONCE]
-    for start, end in pairwise([*bounds, review.count]):
+    starts = list(accumulate((chunk.count for chunk in review.chunks[:-1]), initial=0))
+    for start, end in pairwise([*starts[::_CALLS_AT_ONCE], review.count]):
         some = await service.review_items.items(review, start, end - start)
         found += [each for each, item in enumerate(some, start) if _is_similar(item, wanted)]
     return found

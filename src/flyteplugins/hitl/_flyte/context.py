@@ -429,7 +429,7 @@ class _LocalContent(list[str]):
             disk = os.statvfs(self._folder)
         except OSError:
             return False
-        has_inodes = disk.f_favail != 0 or disk.f_files == 0  # CephFS reports -1 free.
+        has_inodes = disk.f_favail != 0 or disk.f_files == 0  # CephFS reports -1 free inodes.
         return has_inodes and disk.f_bavail * disk.f_frsize > _REPORT_BYTES
 
 

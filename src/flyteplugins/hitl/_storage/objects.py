@@ -179,7 +179,7 @@ class Backend:
 
         try:
             store, bulk = open_clients()
-            # Not on first use, because the script may change variables such as AWS_REGION for its own work.
+            # Create these now, because the script may later change variables such as AWS_REGION.
             unpooled = open_clients(pool_max_idle_per_host="0")
         except (BaseError, ValueError, TypeError) as error:
             raise InvalidParameter(

@@ -371,9 +371,7 @@ class SendResult:
             self.error, self.is_temporary = f"The mail server replied with code {code:d}.", code < 500
         elif isinstance(error, OSError):
             self.error, self.is_temporary = f"The connection failed ({type(error).__name__}).", True
-        elif isinstance(error, KeyError) and "getproxies_environment" in "".join(
-            traceback.format_tb(error.__traceback__)
-        ):
+        elif isinstance(error, KeyError) and _is_from_proxy_lookup(error):
             # urllib reads all variables to find a proxy, and fails if another thread removes one just then.
             self.error, self.is_temporary = "The environment variables changed while it was being sent.", True
         elif status := re.search(r"\berror=([345]\d\d)\b", logged):
@@ -382,6 +380,10 @@ class SendResult:
 
 
 _sending: ContextVar[SendResult | None] = ContextVar("sending", default=None)
+
+
+def _is_from_proxy_lookup(error: BaseException) -> bool:
+    return any(frame.f_code.co_name == "getproxies_environment" for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
 def _drop_while_sending(record: logging.LogRecord) -> bool:

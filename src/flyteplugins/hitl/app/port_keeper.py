@@ -48,7 +48,7 @@ _MESSAGE = b"""\
 The script behind this link has ended.
 
 If you saw "Answer accepted", the script got your answer.
-If its question is still open, run the script again, and open the link that it prints.
+If the question is still open, run the script again, and open the link that it prints.
 """
 _REPLY = b"""\
 HTTP/1.1 503 Service Unavailable\r

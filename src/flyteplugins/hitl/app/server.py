@@ -180,17 +180,17 @@ class Connection(HttpToolsProtocol):
         """Resets the connection of a local client without credentials.
 
         After a normal close, a client can make Linux keep the socket and its buffers for minutes. So other users could
-        exhaust the process's memory. Replies to such clients are small, so a normal one already has all of it.
+        exhaust the process's memory. Replies to such clients fit in a default receive buffer, so they arrive whole.
         """
         cycle: RequestResponseCycle | None = self.cycle
         owner = cycle.scope["state"].get("last_owner", ANYONE) if cycle else ANYONE
         if self._is_local() and owner in (ANYONE, READINESS_CHECKS):
             self._discard_on_close(True)
-            with suppress(OSError):  # With this first, the client reads the end of the stream instead of an error.
+            with suppress(OSError):  # Before the reset, so the client sees the end of the stream instead of an error.
                 self.transport.get_extra_info("socket").shutdown(socket.SHUT_WR)
 
     def _is_local(self) -> bool:
-        # Not the client's address, because it can send from any address of the machine.
+        # Check the server's address, because a local client can send from any address of the machine.
         return self.server is not None and self.server[0].startswith(("127.", "::1"))
 
     def _has_replied(self) -> bool:

@@ -79,8 +79,8 @@ class Limits:
     def __init__(self) -> None:
         self.requests: Counter[str] = Counter()  # Running requests, by owner.
         self.disk: dict[int, tuple[str, int]] = {}  # The owner and size of temporary files, by request.
-        self.incoming_file_forms = Slots(_MAX_CONNECTIONS)  # One per owner, who may send it slowly.
-        self.file_forms = Slots(4)  # Received completely. Parsed forms must not pile up in memory.
+        self.incoming_file_forms = Slots(_MAX_CONNECTIONS)  # One per owner, so slow senders only delay themselves.
+        self.file_forms = Slots(4)  # Limits fully received forms, so they don't pile up in memory.
         self.queues = Slots(2 * _MAX_CONNECTIONS)  # Enough for everyone. Owners pause here, without blocking others.
         self.reads = Slots(4)
         self.answers = Slots(4)
