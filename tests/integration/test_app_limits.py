@@ -229,6 +229,20 @@ def test_long_decisions_of_many_reviews_do_not_stay_in_memory(site: Site) -> Non
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_saved_decisions_do_not_fragment_the_memory(site: Site) -> None:
+    """Python keeps small objects in pools of 16 KiB, one size per pool. Each request leaves one text in many pools."""
+    link = site.review(range(1000), list[str])
+    before = reset_peak_memory(site)
+    for item, size in enumerate(range(272, 513, 16)):
+        text = "😀" + "a" * ((size - (72 if sys.version_info < (3, 12) else 56)) // 4 - 2)
+        decisions: list[object] = [{"items": [], "value": [text] * (16_336 // size - 1), "x": text}] * 900
+        decisions.append({"items": [item], "value": json.dumps([text] * 900, ensure_ascii=False)})
+        body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+        assert site.client.post("/review/progress", json=body, timeout=60).status_code == 200
+    assert memory_of(site) - before < 150 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_finding_similar_items_uses_little_memory(site: Site) -> None:
     link = site.review([[{"tag": number % 199}] * 3_000 for number in range(200)])
     before = reset_peak_memory(site)

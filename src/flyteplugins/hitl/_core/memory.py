@@ -1,7 +1,7 @@
 """Keeps large answers from making a process grow.
 
-Freed answers can stay in memory for two reasons. Python collects reference cycles by their number, not their size. And
-glibc keeps the blocks that each thread has freed.
+Freed answers can stay in memory for three reasons. Python collects reference cycles by their number, not their size.
+glibc keeps the blocks that each thread has freed. And one small object in a cache can hold a whole pool of 16 KiB.
 """
 
 from __future__ import annotations
@@ -11,6 +11,8 @@ import gc
 import mmap
 import sys
 import time
+import weakref
+from collections.abc import Callable
 from pathlib import Path
 
 _GARBAGE_BYTES = 32 * 1024 * 1024
@@ -18,6 +20,13 @@ _MAX_GARBAGE_BYTES = 256 * 1024 * 1024
 _USUAL_COLLECTION_SECONDS = 0.3
 _LARGE_BLOCK_BYTES = 1024 * 1024
 _M_MMAP_THRESHOLD, _M_ARENA_MAX = -3, -8  # From glibc's `malloc.h`.
+
+_cache_clearers: set[weakref.WeakMethod[Callable[[], None]]] = set()
+
+
+def clear_on_growth(clear: Callable[[], None]) -> None:
+    """Registers a method that clears a cache of objects from clients, for as long as its object exists."""
+    _cache_clearers.add(weakref.WeakMethod(clear, _cache_clearers.discard))
 
 
 class MemoryGrowth:
@@ -34,6 +43,9 @@ class MemoryGrowth:
         if is_from_clients or memory < self._memory:
             self._growth = max(0, self._growth + memory - self._memory)
         if self._growth > self._limit:
+            for reference in _cache_clearers.copy():
+                if clear := reference():
+                    clear()
             began = time.thread_time()
             gc.collect()
             # A script with millions of objects would otherwise spend most of its time here while any request is open.

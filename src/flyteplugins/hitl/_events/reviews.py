@@ -18,6 +18,7 @@ from pydantic import JsonValue
 from pydantic_core import to_json
 
 from .._core.concurrency import Slots, gather_limited, in_thread
+from .._core.memory import clear_on_growth
 from .._core.types import Change, Channel
 from .._forms.containers import decision_schema
 from .._forms.field_type import FormEntries, PageBudget
@@ -570,6 +571,7 @@ class Progress:
         self._store = store
         self._cache: OrderedDict[str, ReviewState] = OrderedDict()
         self._caching = threading.Lock()  # A script and its app share this from two threads.
+        clear_on_growth(self._clear_cache)
 
     async def review_state(self, request_id: str) -> ReviewState:
         if self._cache.get(request_id, ReviewState()).size > LARGE_BYTES:
@@ -653,6 +655,10 @@ class Progress:
         paths = [path async for path in self._store.paths(f"progress/{request_id}/snapshots", after)]
         snapshot = await self._store.read(paths[-1], Snapshot) if paths else None
         return known if snapshot is None else await in_thread(ReviewState.from_snapshot, snapshot)
+
+    def _clear_cache(self) -> None:
+        with self._caching:
+            self._cache.clear()
 
     def _cache_state(self, request_id: str, state: ReviewState) -> None:
         with self._caching:

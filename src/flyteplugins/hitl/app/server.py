@@ -114,6 +114,8 @@ class Connection(HttpToolsProtocol):
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
         self._parsed_bytes, self._head_parts, self._chunks_left = 0, 0, _FREE_CHUNKS
+        # One buffer until the head is complete. With an object for each header, slow clients could fragment the heap.
+        self._header_buffer = bytearray()
         super().on_message_begin()
 
     def on_url(self, url: bytes) -> None:
@@ -129,7 +131,7 @@ class Connection(HttpToolsProtocol):
         # Not trailers. A proxy may pass them on, although it removes a client's own identity header.
         cycle: RequestResponseCycle | None = self.cycle
         if cycle is None or cycle.scope is not self.scope:
-            super().on_header(name, value)
+            self._header_buffer += b"%b\0%b\0" % (name, value)  # The parser rejects null bytes in both.
 
     def _count(self, size: int, parts: float) -> None:
         self._parsed_bytes += size
@@ -139,6 +141,10 @@ class Connection(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._head_bytes = 0
+        parts = bytes(self._header_buffer).split(b"\0")[:-1]
+        self._header_buffer.clear()
+        for name, value in zip(parts[::2], parts[1::2], strict=True):
+            super().on_header(name, value)
         is_upgrade, headers = self.parser.should_upgrade(), dict(self.headers)
         if is_upgrade and (b"transfer-encoding" in headers or headers.get(b"content-length", b"").strip(b" \t0")):
             # The parser skips the body, so an upload would be stored empty.
