@@ -246,7 +246,8 @@ def _download(value: Any, workspace: Workspace) -> Path:
     if copy.exists():
         return copy
     try:
-        with _open_remote(value) as remote, copy.open("wb") as local:
+        # The copy first. If the question is canceled in the meantime, another user could replace its deleted folder.
+        with copy.open("wb") as local, _open_remote(value) as remote:
             shutil.copyfileobj(remote, local, 4 * 1024 * 1024)
     except Exception as error:  # Each storage library raises its own errors.
         with suppress(OSError):  # Otherwise, the next call would treat the partial file as complete.

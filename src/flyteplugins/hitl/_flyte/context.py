@@ -414,7 +414,7 @@ def _local_report_folder() -> Path | None:
 
 
 class _LocalContent(list[str]):
-    """The content of a tab, which counts as empty while the disk is full.
+    """The content of a tab, which counts as empty while the disk is full, or the folder isn't private.
 
     If any tab has content, Flyte saves the report at the end of the task. On a full disk, that fails the task.
     """
@@ -423,6 +423,8 @@ class _LocalContent(list[str]):
         self._folder = folder
 
     def __bool__(self) -> bool:
+        if not _protect_report(self._folder):  # Flyte would follow a symbolic link that another user has put there.
+            return False
         try:
             with tempfile.TemporaryFile(dir=self._folder) as file:  # The free space says nothing about quotas.
                 file.write(bytes(256 * 1024))
