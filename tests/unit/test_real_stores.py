@@ -20,6 +20,7 @@ from flyteplugins.hitl._storage.store import Store
 from flyteplugins.hitl.errors import StoreRefused, StoreUnavailable
 from tests.support.proxies import Fault, FaultProxy, fault_proxy, matching
 from tests.support.stores import RunningStore, open_store, rclone, use_env
+from tests.support.stub_servers import fixed_server
 from tests.unit.fake_stores import FsyncRecorder, Note, note
 from tests.unit.questions import create_request
 
@@ -352,3 +353,12 @@ async def test_an_object_can_be_confirmed_while_it_is_replaced(
 
     monkeypatch.setattr(os, "link", link)
     await store.backend.confirm(PATH)
+
+
+async def test_a_web_page_from_the_credential_service_is_an_outage() -> None:
+    with fixed_server(200, b"<h1>Starting</h1>\n") as address, use_env({"AWS_METADATA_ENDPOINT": address}):
+        store = Store.at("s3://bucket/hitl")
+        with pytest.raises(StoreUnavailable, match="credential service") as raised:
+            await store.exists(PATH)
+
+    assert raised.value.retry_for_seconds >= 60

@@ -15,7 +15,7 @@ from obstore.exceptions import GenericError
 from .._core.concurrency import Slots, in_daemon_thread, in_thread, with_timeout
 from ..errors import DamagedRecord
 from .folders import LocalFolder
-from .objects import CALL_SECONDS, ERRORS, REPLY_SECONDS, put_bytes
+from .objects import CALL_SECONDS, ERRORS, REPLY_SECONDS, panics_as_errors, put_bytes
 from .store import Store
 
 CHUNK_BYTES = 256 * 1024
@@ -65,15 +65,16 @@ class LargeObjects:
             await backend.confirm(path)
             return
         try:
-            if backend.folder is not None:
-                await in_daemon_thread(partial(backend.folder.write, path, chunks, overwrite=True))
-            elif size <= PART_BYTES:
-                await put_bytes(backend.bulk, path, await in_thread(b"".join, chunks))
-            else:
-                parts = _read_in_threads(chunks)
-                await obstore.put_async(
-                    backend.bulk, path, parts, chunk_size=PART_BYTES, max_concurrency=_PARTS_AT_ONCE
-                )
+            with panics_as_errors():
+                if backend.folder is not None:
+                    await in_daemon_thread(partial(backend.folder.write, path, chunks, overwrite=True))
+                elif size <= PART_BYTES:
+                    await put_bytes(backend.bulk, path, await in_thread(b"".join, chunks))
+                else:
+                    parts = _read_in_threads(chunks)
+                    await obstore.put_async(
+                        backend.bulk, path, parts, chunk_size=PART_BYTES, max_concurrency=_PARTS_AT_ONCE
+                    )
         except ERRORS as error:
             raise backend.handle_failure("write", path, error) from None
 
@@ -94,12 +95,13 @@ class LargeObjects:
 
         backend = self._backend
         try:
-            if backend.folder is not None:
-                await _write(backend.folder, path, watched())
-            else:
-                await obstore.put_async(
-                    backend.bulk, path, watched(), use_multipart=True, chunk_size=PART_BYTES, max_concurrency=1
-                )
+            with panics_as_errors():
+                if backend.folder is not None:
+                    await _write(backend.folder, path, watched())
+                else:
+                    await obstore.put_async(
+                        backend.bulk, path, watched(), use_multipart=True, chunk_size=PART_BYTES, max_concurrency=1
+                    )
         except ERRORS as error:
             if error in failures:
                 raise

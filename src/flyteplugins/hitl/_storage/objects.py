@@ -13,7 +13,7 @@ import re
 import shutil
 import tempfile
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache, partial
@@ -81,6 +81,7 @@ _BULK_RETRY_CONFIG: RetryConfig = {
 }
 
 ERRORS = (BaseError, OSError)
+_PANIC = "RustPanic"
 _EXISTS = (AlreadyExistsError, PreconditionError, FileExistsError)
 _PERMANENT_ERRORS = (PermissionDeniedError, UnauthenticatedError, OSError)
 """Errors that a retry doesn't fix. `OSError` means that a local disk failed, or that something is missing."""
@@ -217,7 +218,8 @@ class Backend:
         _check_path(path)
         await check_obstore()
         try:
-            await write()
+            with panics_as_errors():
+                await write()
         except _EXISTS:
             raise ObjectExists(path) from None
         except ERRORS as error:
@@ -318,7 +320,8 @@ class Backend:
             if listing is None:
                 listing = obstore.list(self.store, prefix=folder, offset=after or None, chunk_size=1000)
             try:
-                return await anext(listing, None)
+                with panics_as_errors():
+                    return await anext(listing, None)
             except ERRORS:
                 listing = None
                 raise
@@ -362,7 +365,8 @@ class Backend:
             nonlocal last_error
             for pause in (*RETRY_PAUSES, None):
                 try:
-                    return await despite_refusals()
+                    with panics_as_errors():
+                        return await despite_refusals()
                 except ERRORS as error:
                     last_error = error
                     if pause is None or isinstance(error, _PERMANENT_ERRORS):
@@ -583,12 +587,24 @@ _CAUSES = (
         "Nothing was lost. Use https://, or set AWS_ALLOW_HTTP=true (AZURE_ALLOW_HTTP, GOOGLE_ALLOW_HTTP).",
         0.0,
     ),
+    _Cause(_PANIC, "its client crashed, probably on a reply from the credential service", _TRY_AGAIN, REFUSED_SECONDS),
     _Cause(r"TimedOut", "its server did not answer in time"),
 )
 
 _SERVER_URL = re.compile(r"https?://[^/\s,]+")
 _NO_SUCH_OBJECT = re.compile(r"<Code>(NoSuchKey|BlobNotFound)</Code>")
 _ERROR_CODE = re.compile(r"<Code>(\w{1,80})</Code>")
+
+
+@contextlib.contextmanager
+def panics_as_errors() -> Iterator[None]:
+    """Turns a panic in obstore into one of `ERRORS`. It panics if AWS's metadata service replies with a web page."""
+    try:
+        yield
+    except Exception as error:
+        if type(error).__name__ != _PANIC:  # This class can't be imported.
+            raise
+        raise GenericError(_PANIC) from None
 
 
 def _cause_of(error: Exception) -> _Cause | None:
