@@ -32,6 +32,7 @@ from .._core.settings import Settings
 from .._core.types import Channel
 from .._events.service import Service
 from .._storage.records import Request, Response
+from . import port_keeper
 from .ports import ESTABLISHED, LISTENING, LOOPBACK, is_own_connection, owner_of, take_port
 
 logger = logging.getLogger("flyteplugins.hitl")
@@ -167,6 +168,9 @@ async def open_link(url: str, settings: Settings) -> bool:
                     is_own = await in_thread(is_own_connection, address, server)
                 if is_own:
                     tasks.append(asyncio.create_task(redirect(client.dup())))
+                else:
+                    with suppress(OSError):
+                        port_keeper.limit_client(client)
             await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
     with closing(await in_thread(partial(take_port, None, use_keepers=_uses_keepers(settings)))) as port:

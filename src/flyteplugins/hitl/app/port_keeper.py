@@ -216,14 +216,14 @@ def _serve_until_needed(path: Path, control: socket.socket, listener: socket.soc
                     clients.pop(0).close()
                 with suppress(OSError):
                     clients.append(listener.accept()[0])
-                    _limit_client(clients[-1])
+                    limit_client(clients[-1])
         return True
     finally:
         for client in clients:
             client.close()
 
 
-def _limit_client(client: socket.socket) -> None:
+def limit_client(client: socket.socket) -> None:
     """Keeps a client from blocking this process, or filling kernel buffers that count toward its memory limit."""
     client.setblocking(False)
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UNREAD_BYTES)
