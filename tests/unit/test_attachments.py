@@ -11,6 +11,7 @@ import os
 import re
 import threading
 import tracemalloc
+from contextlib import suppress
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
@@ -32,8 +33,8 @@ from pydantic import BaseModel
 
 from flyteplugins.hitl import show
 from flyteplugins.hitl._content import store_attachments
-from flyteplugins.hitl._content.attachments import HEAD_BYTES, PREVIEW_BYTES, media_type_of
-from flyteplugins.hitl._content.converters import CONVERTERS
+from flyteplugins.hitl._content.attachments import HEAD_BYTES, PREVIEW_BYTES, CannotShow, Workspace, media_type_of
+from flyteplugins.hitl._content.converters import CONVERTERS, to_show_object
 from flyteplugins.hitl._core.concurrency import in_thread
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.blobs import Blobs
@@ -288,6 +289,24 @@ def test_a_download_that_fails_halfway_is_not_used(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(File, "open_sync", lambda *_: Interrupted(b"a,b\n1,2\n"))
 
     assert "can't be read" in draft_error(show.Table(File(path="https://example.org/costs.csv")))
+
+
+def test_a_download_is_not_written_into_a_replaced_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A cancellation deletes the folder, and another user can then create it."""
+    folder = tmp_path / "workspace"
+    folder.mkdir()
+
+    def open_slowly(*_: object) -> io.BytesIO:
+        folder.rename(tmp_path / "deleted")
+        folder.mkdir()
+        return io.BytesIO(b"Private")
+
+    monkeypatch.setattr(File, "open_sync", open_slowly)
+    with suppress(CannotShow):
+        to_show_object(File(path="https://example.org/payroll.txt"), Workspace(get_folder=lambda: folder, stem="a"))
+
+    assert (tmp_path / "deleted").exists()
+    assert not list(folder.iterdir())
 
 
 def test_a_figure_is_drawn_without_its_window() -> None:

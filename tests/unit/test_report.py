@@ -122,6 +122,7 @@ async def test_a_report_loses_its_links_if_others_take_over_its_folder(service: 
     in_task.parent.parent.chmod(0o777)
 
     assert link.token not in tab()
+    assert not flyte.report.current_report().has_content()  # Otherwise, Flyte would write into that folder.
 
 
 @pytest.mark.asyncio
