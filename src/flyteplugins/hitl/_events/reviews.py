@@ -576,7 +576,8 @@ class Progress:
     async def review_state(self, request_id: str) -> ReviewState:
         if self._cache.get(request_id, ReviewState()).size > LARGE_BYTES:
             await reserve_memory()
-        state = self._cache.get(request_id) or await self._skip_to_snapshot(request_id, ReviewState())
+        cache = self._cache
+        state = cache.get(request_id) or await self._skip_to_snapshot(request_id, ReviewState())
         at_once = 1
         while True:
             numbers = range(state.number, state.number + at_once)
@@ -589,7 +590,7 @@ class Progress:
             if state.size > LARGE_BYTES:
                 await reserve_memory()
             if None in read:
-                self._cache_state(request_id, state)
+                self._cache_state(cache, request_id, state)
                 return state
             del read, batches  # Free them before reading more.
             # Another app may have added many large entries. A snapshot follows each, so they don't have to be read.
@@ -618,6 +619,7 @@ class Progress:
         Raises:
             InvalidAnswer: All decisions together would be too long for a review of `item_count` items.
         """
+        cache = self._cache
         state, count = await self.review_state(request_id), len(batch.versions)
         while batch.nonce not in state.nonces:
             if count:
@@ -646,7 +648,7 @@ class Progress:
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
             state = await in_thread(ReviewState.from_snapshot, snapshot)
-        self._cache_state(request_id, state)
+        self._cache_state(cache, request_id, state)
         return state, count - len(batch.versions)
 
     async def _skip_to_snapshot(self, request_id: str, known: ReviewState) -> ReviewState:
@@ -657,16 +659,16 @@ class Progress:
         return known if snapshot is None else await in_thread(ReviewState.from_snapshot, snapshot)
 
     def _clear_cache(self) -> None:
-        with self._caching:
-            self._cache.clear()
+        # Running calls still write to the old cache. Otherwise, they would put the same objects back.
+        self._cache = OrderedDict()
 
-    def _cache_state(self, request_id: str, state: ReviewState) -> None:
+    def _cache_state(self, cache: OrderedDict[str, ReviewState], request_id: str, state: ReviewState) -> None:
         with self._caching:
             # Concurrent calls may finish in any order.
-            self._cache[request_id] = state = max(state, self._cache.pop(request_id, state), key=attrgetter("number"))
-            cached = self._cache.values()
+            cache[request_id] = state = max(state, cache.pop(request_id, state), key=attrgetter("number"))
+            cached = cache.values()
             while len(cached) > _CACHED_LOGS or sum(each.size for each in cached) > state.size + _CACHED_BYTES:
-                self._cache.popitem(last=False)
+                cache.popitem(last=False)
 
 
 def _batch_path(request_id: str, number: int) -> str:

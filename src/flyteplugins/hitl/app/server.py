@@ -13,7 +13,7 @@ import struct
 import sys
 import threading
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
@@ -54,6 +54,7 @@ _READING_PERIODS = 8  # A proxy may buffer megabytes of a download, and seems si
 _MAX_HEAD_BYTES = 64 * 1024
 _MAX_ADDRESS_BYTES = 8 * 1024  # As in nginx. A waiting request keeps several decoded copies.
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
+_MAX_HELD_PARTS = 1_000  # In all waiting connections of an owner. Each part can hold several pools of 16 KiB.
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
 
 _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. asyncio would read 256 KiB.
@@ -75,7 +76,7 @@ class Connection(HttpToolsProtocol):
     active_at = made_at = 0.0
     _head_bytes = 0
     _parsed_bytes = 0  # One read may bring the end of a long head, and reset `_head_bytes`.
-    _head_parts = 0.0
+    _head_parts = _last_head_parts = 0.0
     _chunks_left = 0.0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
@@ -140,7 +141,7 @@ class Connection(HttpToolsProtocol):
             raise ValueError("too many or too long headers, cookies or query parameters")
 
     def on_headers_complete(self) -> None:
-        self._head_bytes = 0
+        self._head_bytes, self._last_head_parts = 0, self._head_parts
         parts = bytes(self._header_buffer).split(b"\0")[:-1]
         self._header_buffer.clear()
         for name, value in zip(parts[::2], parts[1::2], strict=True):
@@ -218,6 +219,10 @@ class Connection(HttpToolsProtocol):
         if self.flow.write_paused or self._has_replied():
             return True
         return self.cycle.more_body and not self.flow.read_paused
+
+    def held_parts(self) -> float:
+        """The number of headers, cookies and so on in its last request. They stay in memory until the next one."""
+        return self._last_head_parts
 
     def is_gone(self) -> bool:
         """Whether the event loop is about to remove it. A closed connection stays while it has unsent data."""
@@ -301,6 +306,16 @@ class _Server(uvicorn.Server):
             listener.listen(socket.SOMAXCONN)  # asyncio has also made `backlog` the length of the kernel's queue.
         self._loading = asyncio.create_task(in_thread(load_templates))
 
+    def _close_heavy_connections(self) -> None:
+        """Closes the waiting connections with the most headers, because clients can use them to fragment the heap."""
+        ours = (each for each in self.server_state.connections if isinstance(each, Connection))
+        held: defaultdict[str | None, float] = defaultdict(float)
+        for each in sorted(ours, key=Connection.held_parts):
+            if each.is_waiting() or each.owner() == ANYONE:
+                held[each.owner()] += each.held_parts()
+                if held[each.owner()] > _MAX_HELD_PARTS:
+                    each.transport.abort()
+
     async def on_tick(self, counter: int) -> bool:
         # The script may have raised its limit for open files.
         self.config.limit_concurrency = max(self.config.limit_concurrency or 0, 2 * max_connections())
@@ -311,9 +326,9 @@ class _Server(uvicorn.Server):
             for each in sorted(closable, key=lambda each: each.active_at)[:excess]:
                 each.transport.abort()
         # Without requests, it's the script around the app that needs more memory.
-        self._growth.check(
-            is_from_clients=bool(self.server_state.tasks) or self.server_state.total_requests > self._replies
-        )
+        is_from_clients = bool(self.server_state.tasks) or self.server_state.total_requests > self._replies
+        if self._growth.check(is_from_clients=is_from_clients):
+            self._close_heavy_connections()
         self._replies = self.server_state.total_requests
         return await super().on_tick(counter)
 
