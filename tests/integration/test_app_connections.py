@@ -7,6 +7,7 @@ import html
 import http.client
 import re
 import resource
+import select
 import socket
 import struct
 import subprocess
@@ -119,21 +120,26 @@ def test_requests_without_credentials_do_not_take_all_connections_of_a_second_ap
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the open files of another process")
 def test_unread_replies_without_credentials_take_few_temporary_files(tmp_path: Path) -> None:
     sent = form_post(b"&".join(b"%d%b=1" % (number, b"\x01" * 1000) for number in range(10)))  # The error is long.
-    with running_script(tmp_path) as (script, port), ExitStack() as stack:
-        for _ in range(40):
-            client = stack.enter_context(socket.socket())
-            client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
-            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
-            client.connect(("127.0.0.1", port))
-            for _ in range(4):  # The first replies fit into the buffers.
-                with suppress(ConnectionError):
-                    client.sendall(sent)
-                time.sleep(0.05)
-        files = []
-        for each in Path(f"/proc/{script.pid}/fd").iterdir():
-            with suppress(FileNotFoundError):
-                files.append(each.readlink().name)
-    assert 1 <= sum(name.endswith("(deleted)") for name in files) <= 8
+
+    def files_after_sending(pause: float) -> int:
+        with running_script(tmp_path) as (script, port), ExitStack() as stack:
+            for _ in range(40):
+                client = stack.enter_context(socket.socket())
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
+                client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
+                client.connect(("127.0.0.1", port))
+                for _ in range(4):  # The first replies fit into the buffers.
+                    with suppress(ConnectionError):
+                        client.sendall(sent)
+                    time.sleep(pause)
+            files = []
+            for each in Path(f"/proc/{script.pid}/fd").iterdir():
+                with suppress(FileNotFoundError):
+                    files.append(each.readlink().name)
+        return sum(name.endswith("(deleted)") for name in files)
+
+    # On a busy machine, the next request may arrive before the reply is sent, which closes the connection.
+    assert 1 <= (files_after_sending(0.05) or files_after_sending(0.4)) <= 8
 
 
 def kernel_queues(port: int) -> tuple[int, int]:
@@ -217,6 +223,21 @@ def test_the_app_still_replies_after_a_script_has_raised_its_limit_of_files(tmp_
         for _ in range(140):
             silent.enter_context(connected(port))
         assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
+
+
+def test_idle_connections_cannot_hold_many_headers(app: LocalApp) -> None:
+    """Each header could keep a pool of 16 KiB from being reused."""
+    with ExitStack() as stack:
+        usual, *long = (stack.enter_context(connected(app.port)) for _ in range(13))
+        for client, headers in [(usual, 5), *((each, 400) for each in long)]:
+            client.sendall(b"GET /health HTTP/1.1\r\n" + b"a:b\r\n" * headers + b"\r\n")
+            with http.client.HTTPResponse(client) as reply:
+                reply.begin()
+                reply.read()
+
+        assert select.select(long, [], [], 5)[0]
+        usual.sendall(b"GET /health HTTP/1.1\r\n\r\n")
+        assert usual.recv(12) == b"HTTP/1.1 200"
 
 
 def test_connections_that_stay_active_do_not_push_out_a_new_one(tmp_path: Path) -> None:

@@ -237,8 +237,10 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
         else:
             patched.setattr(os, "getuid", lambda: 1)
         stranger.settimeout(30)
-        stranger.connect(("127.0.0.1", urlsplit(address).port))
-        assert stranger.recv(1) == b""
+        # After a normal close, it could make Linux keep the socket. The reset may arrive before `connect` returns.
+        with pytest.raises(ConnectionResetError):  # noqa: PT012
+            stranger.connect(("127.0.0.1", urlsplit(address).port))
+            stranger.recv(1)
     assert Page(httpx.get(address, follow_redirects=True, timeout=60).text).title == "First"
     with pytest.raises(httpx.TransportError):
         httpx.get(address)

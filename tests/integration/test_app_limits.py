@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import http.client
 import json
 import os
 import re
@@ -16,7 +15,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from datetime import timedelta
 from fractions import Fraction
 from pathlib import Path
@@ -241,31 +240,6 @@ def test_saved_decisions_do_not_fragment_the_memory(site: Site) -> None:
         body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
         assert site.client.post("/review/progress", json=body, timeout=60).status_code == 200
     assert memory_of(site) - before < 150 * MB
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="The app only watches its memory on Linux.")
-def test_idle_connections_with_many_headers_are_closed_when_memory_grows(site: Site) -> None:
-    """Each of their headers could hold a pool of 16 KiB."""
-    link, port = site.review(["item"], list[str]), site.client.base_url.port or 80
-    body = {"request_id": link.request_id, "token": link.token, "decisions": [{"items": []}] * 140_000}
-    with ExitStack() as stack:
-        clients = []
-        for headers in [5, *[400] * 10]:
-            clients.append(stack.enter_context(socket.create_connection(("127.0.0.1", port), 60)))
-            clients[-1].sendall(b"GET /health HTTP/1.1\r\n" + b"a:b\r\n" * headers + b"\r\n")
-            with http.client.HTTPResponse(clients[-1]) as reply:
-                reply.begin()
-                reply.read()
-        for _ in range(40):
-            site.client.post("/review/progress", json=body, timeout=60)
-            if closed := select.select(clients, [], [], 0.3)[0]:
-                break
-            for client in clients:
-                with suppress(ConnectionError):
-                    client.sendall(b"\r\n")  # This keeps it open.
-
-    assert closed
-    assert clients[0] not in closed
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")

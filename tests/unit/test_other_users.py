@@ -253,23 +253,6 @@ def test_nobody_else_can_bind_the_port_that_opens_the_browser(monkeypatch: pytes
     assert asyncio.run(embedded.open_link("http://127.0.0.1/", Settings()))
 
 
-def test_strangers_on_the_port_that_opens_the_browser_are_reset(monkeypatch: pytest.MonkeyPatch) -> None:
-    """After a normal close, they could make the kernel keep the socket, which counts toward the script's memory."""
-
-    def open_browser(address: str) -> bool:
-        with socket.socket() as stranger, pytest.raises(ConnectionResetError):  # noqa: PT012
-            os.fchown(stranger.fileno(), 65534, -1)
-            stranger.connect(("127.0.0.1", urlsplit(address).port))
-            stranger.recv(1)
-        return httpx.get(address).is_redirect
-
-    if os.getuid() != 0:
-        pytest.skip("Only root can act as another user.")
-    monkeypatch.setattr(webbrowser, "get", object)  # Hides the desktop's browser.
-    monkeypatch.setattr(webbrowser, "open", open_browser)
-    assert asyncio.run(embedded.open_link("http://127.0.0.1/", Settings()))
-
-
 def test_a_client_that_connects_during_the_start_does_not_cost_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
     port, bind, clients = free_port(), ports.bind, []
 

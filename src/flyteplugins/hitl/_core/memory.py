@@ -37,16 +37,12 @@ class MemoryGrowth:
         self._growth = 0
         self._limit: float = _GARBAGE_BYTES
 
-    def check(self, *, is_from_clients: bool = True) -> bool:
-        """Measures the growth since the last call, and returns whether it was enough to start a collection.
-
-        Args:
-            is_from_clients: Whether clients may have caused the growth. Otherwise, it doesn't count.
-        """
+    def check(self, *, is_from_clients: bool = True) -> None:
+        """Measures the growth since the last call. It only counts if clients may have caused it."""
         memory = _memory_bytes()
         if is_from_clients or memory < self._memory:
             self._growth = max(0, self._growth + memory - self._memory)
-        if has_grown := self._growth > self._limit:
+        if self._growth > self._limit:
             for reference in _cache_clearers.copy():
                 if clear := reference():
                     clear()
@@ -58,7 +54,6 @@ class MemoryGrowth:
             _call_glibc("malloc_trim", 0)
             memory, self._growth = _memory_bytes(), 0
         self._memory = memory
-        return has_grown
 
 
 def tune_allocator() -> None:

@@ -13,7 +13,7 @@ import struct
 import sys
 import threading
 import time
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
@@ -54,7 +54,8 @@ _READING_PERIODS = 8  # A proxy may buffer megabytes of a download, and seems si
 _MAX_HEAD_BYTES = 64 * 1024
 _MAX_ADDRESS_BYTES = 8 * 1024  # As in nginx. A waiting request keeps several decoded copies.
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
-_MAX_HELD_PARTS = 1_000  # In all waiting connections of an owner. Each part can hold several pools of 16 KiB.
+_MAX_HELD_PARTS = 4_096  # In all waiting connections. Each part can keep two pools of 16 KiB from being reused.
+_USUAL_HEAD_PARTS = 64
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
 
 _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. asyncio would read 256 KiB.
@@ -74,9 +75,10 @@ class Connection(HttpToolsProtocol):
     """
 
     active_at = made_at = 0.0
+    held_parts = 0.0  # Of the last request, which stays in memory until the next one.
     _head_bytes = 0
     _parsed_bytes = 0  # One read may bring the end of a long head, and reset `_head_bytes`.
-    _head_parts = _last_head_parts = 0.0
+    _head_parts = 0.0
     _chunks_left = 0.0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
@@ -111,7 +113,7 @@ class Connection(HttpToolsProtocol):
             self.send_400_response("The request headers are too large.")
 
     def on_message_begin(self) -> None:
-        if not self._has_replied():
+        if not self.has_replied():
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
         self._parsed_bytes, self._head_parts, self._chunks_left = 0, 0, _FREE_CHUNKS
@@ -141,7 +143,7 @@ class Connection(HttpToolsProtocol):
             raise ValueError("too many or too long headers, cookies or query parameters")
 
     def on_headers_complete(self) -> None:
-        self._head_bytes, self._last_head_parts = 0, self._head_parts
+        self._head_bytes, self.held_parts = 0, self._head_parts
         parts = bytes(self._header_buffer).split(b"\0")[:-1]
         self._header_buffer.clear()
         for name, value in zip(parts[::2], parts[1::2], strict=True):
@@ -200,13 +202,13 @@ class Connection(HttpToolsProtocol):
         # Check the server's address, because a local client can send from any address of the machine.
         return self.server is not None and self.server[0].startswith(("127.", "::1"))
 
-    def _has_replied(self) -> bool:
+    def has_replied(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle
         return cycle is None or cycle.response_complete
 
     def _request_state(self) -> dict[str, Any]:
         """What routes see as `state` of the current request."""
-        return {} if self._has_replied() else self.cycle.scope["state"]
+        return {} if self.has_replied() else self.cycle.scope["state"]
 
     def owner(self) -> str | None:
         """The owner of the current request, from when a route admits it until its reply is sent."""
@@ -216,13 +218,9 @@ class Connection(HttpToolsProtocol):
 
     def is_waiting(self) -> bool:
         """Whether the client has to act next: to send its request, or to read the reply."""
-        if self.flow.write_paused or self._has_replied():
+        if self.flow.write_paused or self.has_replied():
             return True
         return self.cycle.more_body and not self.flow.read_paused
-
-    def held_parts(self) -> float:
-        """The number of headers, cookies and so on in its last request. They stay in memory until the next one."""
-        return self._last_head_parts
 
     def is_gone(self) -> bool:
         """Whether the event loop is about to remove it. A closed connection stays while it has unsent data."""
@@ -306,15 +304,22 @@ class _Server(uvicorn.Server):
             listener.listen(socket.SOMAXCONN)  # asyncio has also made `backlog` the length of the kernel's queue.
         self._loading = asyncio.create_task(in_thread(load_templates))
 
-    def _close_heavy_connections(self) -> None:
-        """Closes the waiting connections with the most headers, because clients can use them to fragment the heap."""
+    def _limit_held_parts(self) -> None:
+        """Closes waiting connections if they have too many headers, which clients could use to fragment the heap."""
+
+        def rank(each: Connection) -> tuple[bool, bool, bool, float]:
+            # Unusually long requests go first, then idle connections, then requests without credentials.
+            is_usual = each.held_parts <= _USUAL_HEAD_PARTS
+            return is_usual, not each.has_replied(), each.owner() not in (None, ANYONE), each.active_at
+
         ours = (each for each in self.server_state.connections if isinstance(each, Connection))
-        held: defaultdict[str | None, float] = defaultdict(float)
-        for each in sorted(ours, key=Connection.held_parts):
-            if each.is_waiting() or each.owner() == ANYONE:
-                held[each.owner()] += each.held_parts()
-                if held[each.owner()] > _MAX_HELD_PARTS:
-                    each.transport.abort()
+        waiting = [each for each in ours if each.is_waiting() or each.owner() == ANYONE]
+        held = sum(each.held_parts for each in waiting)
+        for each in sorted(waiting, key=rank):
+            if held <= _MAX_HELD_PARTS:
+                break
+            held -= each.held_parts
+            each.transport.abort()
 
     async def on_tick(self, counter: int) -> bool:
         # The script may have raised its limit for open files.
@@ -325,10 +330,12 @@ class _Server(uvicorn.Server):
             closable = [each for each in ours if each.owner() == ANYONE or (each.is_waiting() and each.owner() is None)]
             for each in sorted(closable, key=lambda each: each.active_at)[:excess]:
                 each.transport.abort()
-        # Without requests, it's the script around the app that needs more memory.
-        is_from_clients = bool(self.server_state.tasks) or self.server_state.total_requests > self._replies
-        if self._growth.check(is_from_clients=is_from_clients):
-            self._close_heavy_connections()
+        self._limit_held_parts()
+        # Without clients, it's the script around the app that needs more memory.
+        state = self.server_state
+        self._growth.check(
+            is_from_clients=bool(state.connections or state.tasks) or state.total_requests > self._replies
+        )
         self._replies = self.server_state.total_requests
         return await super().on_tick(counter)
 
