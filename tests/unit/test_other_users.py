@@ -69,8 +69,9 @@ def test_the_browser_is_told_from_strangers_without_reading_the_table_of_all_soc
         with monkeypatch.context() as patched, socket.socket() as stranger:
             give_to_stranger(stranger, patched)
             stranger.settimeout(30)
-            stranger.connect((ports.LOOPBACK, urlsplit(address).port))
-            assert stranger.recv(1) == b""
+            with pytest.raises(ConnectionResetError):  # noqa: PT012
+                stranger.connect((ports.LOOPBACK, urlsplit(address).port))  # The reset may arrive before this returns.
+                stranger.recv(1)
         return httpx.get(address).is_redirect
 
     searches: list[object] = []
