@@ -392,6 +392,19 @@ def test_one_client_cannot_take_all_connections(broken: FaultySite, call: str, h
         broken.proxy.clear()
 
 
+def test_queued_requests_cannot_hold_many_headers(broken: FaultySite) -> None:
+    """They stay in the queue after their clients hang up, and each header could keep 16 KiB from being reused."""
+    site = broken.site
+    link = site.ask(bool)
+    address = f"/status/{link.request_id}?token={link.token}"
+    sent = f"GET {address} HTTP/1.1\r\n".encode() + b"a:b\r\n" * 400 + b"\r\n"
+    broken.proxy.fail(matching("GET", link.request_id[-10:]), Fault.delay(5), ALWAYS)
+    with ExitStack() as stack:
+        clients = [stack.enter_context(begun(site, sent)) for _ in range(11)]
+        assert select.select(clients, [], [], 60)[0][0].recv(12) == b"HTTP/1.1 429"
+        broken.proxy.clear()
+
+
 def test_bodies_are_not_parsed_before_their_turn(broken: FaultySite) -> None:
     def post(body: str) -> socket.socket:
         return begun(broken.site, f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())

@@ -587,7 +587,7 @@ _CAUSES = (
         "Nothing was lost. Use https://, or set AWS_ALLOW_HTTP=true (AZURE_ALLOW_HTTP, GOOGLE_ALLOW_HTTP).",
         0.0,
     ),
-    _Cause(_PANIC, "its client crashed, probably on a reply from the credential service", _TRY_AGAIN, REFUSED_SECONDS),
+    _Cause(_PANIC, "obstore crashed, probably on a reply from the credential service", _TRY_AGAIN, REFUSED_SECONDS),
     _Cause(r"TimedOut", "its server did not answer in time"),
 )
 

@@ -38,7 +38,7 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import ANYONE, READINESS_CHECKS, Proofs, max_connections, running_servers
+from .state import ANYONE, MAX_HELD_PARTS, READINESS_CHECKS, Proofs, max_connections, running_servers
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -54,7 +54,6 @@ _READING_PERIODS = 8  # A proxy may buffer megabytes of a download, and seems si
 _MAX_HEAD_BYTES = 64 * 1024
 _MAX_ADDRESS_BYTES = 8 * 1024  # As in nginx. A waiting request keeps several decoded copies.
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
-_MAX_HELD_PARTS = 4_096  # In all waiting connections. Each part can keep two pools of 16 KiB from being reused.
 _USUAL_HEAD_PARTS = 64
 _ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
 
@@ -75,7 +74,7 @@ class Connection(HttpToolsProtocol):
     """
 
     active_at = made_at = 0.0
-    held_parts = 0.0  # Of the last request, which stays in memory until the next one.
+    held_parts = 0.0  # Of the last request, which stays in memory until the client sends another.
     _head_bytes = 0
     _parsed_bytes = 0  # One read may bring the end of a long head, and reset `_head_bytes`.
     _head_parts = 0.0
@@ -144,6 +143,7 @@ class Connection(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._head_bytes, self.held_parts = 0, self._head_parts
+        self.scope["state"]["head_parts"] = math.ceil(self._head_parts)
         parts = bytes(self._header_buffer).split(b"\0")[:-1]
         self._header_buffer.clear()
         for name, value in zip(parts[::2], parts[1::2], strict=True):
@@ -316,7 +316,7 @@ class _Server(uvicorn.Server):
         waiting = [each for each in ours if each.is_waiting() or each.owner() == ANYONE]
         held = sum(each.held_parts for each in waiting)
         for each in sorted(waiting, key=rank):
-            if held <= _MAX_HELD_PARTS:
+            if held <= MAX_HELD_PARTS:
                 break
             held -= each.held_parts
             each.transport.abort()

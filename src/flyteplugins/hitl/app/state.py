@@ -32,6 +32,12 @@ _MAX_NAME_CHARACTERS = 200
 _MAX_CONNECTIONS = 256
 """These need at most about 130 MB together. A proxy in front of the app uses far fewer."""
 
+MAX_HELD_PARTS = 4_096
+"""The headers, cookies and parameters that each owner's requests may hold, and so may all waiting connections together.
+
+Each can keep two of Python's 16 KiB pools from being reused.
+"""
+
 _MIN_REQUESTS = 6  # What each owner may have, however busy the app is. A browser opens this many connections.
 
 _MIN_DISK_BYTES = 1024 * 1024  # What each owner may use, however full the disk is.
@@ -78,6 +84,7 @@ class Limits:
 
     def __init__(self) -> None:
         self.requests: Counter[str] = Counter()  # Running requests, by owner.
+        self.head_parts: Counter[str] = Counter()  # Of these requests, even if their clients have hung up.
         self.disk: dict[int, tuple[str, int]] = {}  # The owner and size of temporary files, by request.
         self.incoming_file_forms = Slots(_MAX_CONNECTIONS)  # One per owner, so slow senders only delay themselves.
         self.file_forms = Slots(4)  # Limits fully received forms, so they don't pile up in memory.
@@ -250,21 +257,26 @@ def admit(connection: HTTPConnection, owner: str) -> None:
     An owner may use twice as many connections as are still free. So one gets many, but always leaves some for others.
 
     Raises:
-        TooManyRequests: The owner has too many requests.
+        TooManyRequests: The owner has too many requests, or they have too many headers.
     """
     if hasattr(connection.state, "owner"):
         return
     limits = state_of(connection).limits
     max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
-    if limits.requests[owner] >= max(_MIN_REQUESTS, 2 * (max_requests - limits.requests.total())):
+    requests, parts = limits.requests[owner], getattr(connection.state, "head_parts", 0)
+    if requests >= _MIN_REQUESTS and (
+        requests >= 2 * (max_requests - limits.requests.total()) or limits.head_parts[owner] + parts > MAX_HELD_PARTS
+    ):
         raise TooManyRequests("The app is busy with too many requests like this one. Try again in a moment.")
     # A long reply is sent after `release`, and its connection must keep its owner until then.
     connection.state.owner = connection.state.last_owner = owner
     limits.requests[owner] += 1
+    limits.head_parts[owner] += parts
 
     def release() -> None:
         del connection.state.owner
         limits.requests -= Counter([owner])
+        limits.head_parts -= Counter({owner: parts})
 
     connection.scope[EXIT_STACK].callback(release)
 
