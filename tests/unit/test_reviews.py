@@ -112,6 +112,20 @@ async def test_large_batches_of_another_app_are_skipped(tmp_path: Path) -> None:
 
 
 @pytest.mark.asyncio
+async def test_a_running_save_does_not_refill_a_cleared_cache(tmp_path: Path) -> None:
+    """Otherwise, a reviewer could time their saves so that their decisions stay in memory."""
+    store = Store.at(str(tmp_path))
+    progress = Progress(store)
+    saving = asyncio.create_task(progress.add("r", batch(0)))
+    await asyncio.sleep(0)
+    progress._clear_cache()
+    await saving
+
+    await store.delete("progress/r/00000000.json")
+    assert (await progress.review_state("r")).number == 0
+
+
+@pytest.mark.asyncio
 async def test_a_missing_snapshot_is_written_later(tmp_path: Path) -> None:
     store = Store.at(str(tmp_path))
     for number in range(SNAPSHOT_EVERY):
