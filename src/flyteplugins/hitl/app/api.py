@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Awaitable, Callable
 from datetime import datetime
 from http import HTTPStatus
 from typing import Any, Literal
@@ -20,6 +21,7 @@ from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE, Credentials
 from .._forms.form import Form
 from .._storage.records import Request, Response, status_of
+from .._storage.store import memory_limiter
 from ..errors import FieldError, InvalidAnswer, StoreError, TooManyRequests
 from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
@@ -228,9 +230,14 @@ async def state_for_page(
     token = await token_of_key(http_request, request_id, key, STATE)
     state = state_of(http_request)
     reply_by = time.monotonic() + PROOF_SECONDS
+
+    async def wait_for_turn() -> Callable[[], Awaitable[None]] | None:
+        await take_turn(http_request, state.limits.reads)
+        return memory_limiter.get()  # On Python 3.10, this runs in another task, which has its own context.
+
     try:
         admit(http_request, request_id)
-        await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))
+        memory_limiter.set(await with_timeout(_TURN_SECONDS, wait_for_turn()))
         request = await with_timeout(reply_by - time.monotonic(), state.service.request(request_id))
         reading = _read_state(state, request, submission)
         response, check, current = await with_timeout(reply_by - time.monotonic(), reading)
