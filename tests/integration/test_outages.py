@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import json
 import logging
 import os
 import threading
@@ -20,6 +21,7 @@ from connectrpc.code import Code
 from connectrpc.errors import ConnectError
 from flyte._internal.image_cache import ImageCache
 from flyte.io import File
+from flyteidl2.app.app_service_connect import AppServiceClient
 from matplotlib.figure import Figure
 
 import flyteplugins.hitl as hitl
@@ -479,7 +481,9 @@ async def test_an_accepted_answer_arrives_even_if_the_store_says_that_its_verdic
 
 
 # While Flyte restarts, its gateway may reply 401, 403 or 404.
-@pytest.mark.parametrize("code", [Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.PERMISSION_DENIED, Code.UNIMPLEMENTED])
+@pytest.mark.parametrize(
+    "code", [Code.UNAVAILABLE, Code.CANCELED, Code.UNAUTHENTICATED, Code.PERMISSION_DENIED, Code.UNIMPLEMENTED]
+)
 async def test_the_first_question_waits_for_flyte(proxy: FaultProxy, tmp_path: Path, code: Code) -> None:
     calls = iter(range(1000))
 
@@ -492,6 +496,24 @@ async def test_the_first_question_waits_for_flyte(proxy: FaultProxy, tmp_path: P
         event = await hitl.new_event.aio("deploy", data_type=bool)
 
         assert event.form_url.startswith(f"{backend.address}/form/")
+
+
+async def test_the_first_question_waits_for_the_token_service(
+    proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Flyte's client passes these errors on unchanged. It only signs in over TLS, which the test backend lacks."""
+    errors = [httpx.ReadTimeout("timed out"), json.JSONDecodeError("Expecting value", "<html>", 0)]
+    get = AppServiceClient.get
+
+    async def sign_in_and_get(*args: Any, **kwargs: Any) -> Any:
+        if errors:
+            raise errors.pop()
+        return await get(*args, **kwargs)
+
+    monkeypatch.setattr(AppServiceClient, "get", sign_in_and_get)
+    with in_task(tmp_path) as backend:
+        assert (await hitl.new_event.aio("deploy", data_type=bool)).form_url.startswith(backend.address)
+    assert not errors
 
 
 async def test_creating_the_app_waits_for_flyte(proxy: FaultProxy, tmp_path: Path) -> None:

@@ -56,7 +56,7 @@ _DOWN = (_FAILED, Status.DEPLOYMENT_STATUS_STOPPED, Status.DEPLOYMENT_STATUS_UNA
 
 _TEMPORARY = (
     *(Code.INTERNAL, Code.ABORTED, Code.UNAVAILABLE, Code.ALREADY_EXISTS),
-    *(Code.DEADLINE_EXCEEDED, Code.RESOURCE_EXHAUSTED, Code.UNKNOWN),
+    *(Code.DEADLINE_EXCEEDED, Code.RESOURCE_EXHAUSTED, Code.UNKNOWN, Code.CANCELED),
 )
 """The errors that Flyte returns while it restarts, or when two tasks make the same call at once."""
 
@@ -192,7 +192,7 @@ def _format_condition(condition: Any) -> str:
 
 
 async def call_flyte(call: Callable[[], Awaitable[Any]], seconds: float = _CALL_SECONDS) -> Any:
-    """Calls Flyte's client, which raises `ConnectError`."""
+    """Calls Flyte's client. Any failure raises `ConnectError`."""
     try:
         return await with_timeout(seconds, _on_flyte_loop.aio(call))
     except asyncio.TimeoutError:
@@ -204,9 +204,11 @@ async def _on_flyte_loop(call: Callable[[], Awaitable[Any]]) -> Any:
     try:
         return await call()
     except ConnectError as error:
-        if error.code is Code.CANCELED:
+        if isinstance(error.__cause__, asyncio.CancelledError):
             raise asyncio.CancelledError from None  # Python would log any other error of a canceled call.
         raise
+    except Exception as error:  # Signing in raises many other errors, for example if the token service is down.
+        raise ConnectError(Code.UNAVAILABLE, f"{type(error).__name__}: {error}") from None
 
 
 async def _find(name: str, origin: Origin) -> FlyteApp | None:
