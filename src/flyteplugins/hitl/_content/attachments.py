@@ -249,7 +249,9 @@ def _download(value: Any, workspace: Workspace) -> Path:
         # The copy first. If the question is canceled in the meantime, another user could replace its deleted folder.
         with copy.open("wb") as local, _open_remote(value) as remote:
             shutil.copyfileobj(remote, local, 4 * 1024 * 1024)
-    except Exception as error:  # Each storage library raises its own errors.
+    except BaseException as error:  # Each storage library raises its own errors.
+        if not isinstance(error, Exception) and type(error).__name__ != "PanicException":  # From obstore's Rust code.
+            raise
         with suppress(OSError):  # Otherwise, the next call would treat the partial file as complete.
             copy.unlink()
         if is_disk_full(error):

@@ -607,11 +607,11 @@ def panics_as_errors() -> Iterator[None]:
         raise GenericError(_PANIC) from None
 
 
-def _cause_of(error: Exception) -> _Cause | None:
+def _cause_of(error: BaseException) -> _Cause | None:
     return next((cause for cause in _CAUSES if re.search(cause.pattern, str(error))), None)
 
 
-def seconds_to_retry(error: Exception) -> float:
+def seconds_to_retry(error: BaseException) -> float:
     """How long an error from a bucket may last before it counts as permanent."""
     cause = _cause_of(error)
     return math.inf if cause is None else cause.retry_for_seconds
@@ -623,12 +623,12 @@ def is_disk_down(error: Exception) -> bool:
     return code in _TRANSIENT_DISK_ERRORS and code != errno.EROFS
 
 
-def is_disk_full(error: Exception) -> bool:
+def is_disk_full(error: BaseException) -> bool:
     # `tempfile` hides the reason if it can't write to any folder.
     return _errno_of(error) in (errno.ENOSPC, errno.EDQUOT) or "No usable temporary directory" in str(error)
 
 
-def _errno_of(error: Exception) -> int | None:
+def _errno_of(error: BaseException) -> int | None:
     """The system's error number. obstore only has it in its messages."""
     found = re.search(r"\(os error (\d+)\)", str(error))
     return int(found[1]) if found else getattr(error, "errno", None)
