@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import html
 import http.client
+import json
 import re
 import resource
 import select
@@ -238,6 +239,25 @@ def test_idle_connections_cannot_hold_many_headers(app: LocalApp) -> None:
         assert select.select(long, [], [], 5)[0]
         usual.sendall(b"GET /health HTTP/1.1\r\n\r\n")
         assert usual.recv(12) == b"HTTP/1.1 200"
+
+
+@pytest.mark.parametrize("has_link", [True, False])
+def test_the_headers_of_others_do_not_push_out_a_slow_answer(app: LocalApp, has_link: bool) -> None:
+    link, other = app.ask(str), app.ask(bool, name="other")
+    body = json.dumps({"request_id": link.request_id, "token": link.token, "value": "Yes"}).encode()
+    query = f"?request_id={other.request_id}&token={other.token}" if has_link else ""
+    stalled = f"POST /submit/json{query} HTTP/1.1\r\nContent-Length: 99\r\n".encode() + b"a:b\r\n" * 60 + b"\r\n"
+    with ExitStack() as stack:
+        slow = stack.enter_context(connected(app.port))
+        slow.sendall(b"POST /submit/json HTTP/1.1\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body[:-1]))
+        assert httpx.get(link.form_url, timeout=60).status_code == 200  # By now, the app has read it.
+        flood = [stack.enter_context(connected(app.port)) for _ in range(64 if has_link else 65)]
+        for client in flood:
+            client.sendall(stalled)
+
+        assert select.select([slow, *flood], [], [], 10)[0]
+        slow.sendall(body[-1:])
+        assert slow.recv(12) == b"HTTP/1.1 200"
 
 
 def test_connections_that_stay_active_do_not_push_out_a_new_one(tmp_path: Path) -> None:

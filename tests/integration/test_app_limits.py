@@ -243,6 +243,20 @@ def test_saved_decisions_do_not_fragment_the_memory(site: Site) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_requests_whose_clients_hang_up_use_little_memory(site: Site) -> None:
+    """Each error page leaves 2 MB of garbage. The app is idle in between, as if the memory weren't used for clients."""
+    body = "value=😀".encode().ljust(500_000, b"a")
+    head = b"POST /submit HTTP/1.1\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 500000\r\n\r\n"
+    before = reset_peak_memory(site)
+    for _ in range(100):
+        with begun(site, head + body[:-1]) as client:
+            time.sleep(0.02)
+            client.send(body[-1:], socket.MSG_MORE)  # So it arrives together with the end of the connection.
+        time.sleep(0.06)
+    assert memory_of(site) - before < 60 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_finding_similar_items_uses_little_memory(site: Site) -> None:
     link = site.review([[{"tag": number % 199}] * 3_000 for number in range(200)])
     before = reset_peak_memory(site)

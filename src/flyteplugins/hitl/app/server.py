@@ -13,7 +13,7 @@ import struct
 import sys
 import threading
 import time
-from collections import Counter
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
@@ -73,8 +73,8 @@ class Connection(HttpToolsProtocol):
     uvicorn itself only limits how long a connection is idle after a reply, and accepts headers of any size.
     """
 
-    active_at = made_at = 0.0
-    held_parts = 0.0  # Of the last request, which stays in memory until the client sends another.
+    active_at = made_at = requested_at = 0.0
+    held_parts = 0  # Of the last request, which stays in memory until the client sends another.
     _head_bytes = 0
     _parsed_bytes = 0  # One read may bring the end of a long head, and reset `_head_bytes`.
     _head_parts = 0.0
@@ -101,6 +101,8 @@ class Connection(HttpToolsProtocol):
             # After a reset, uvicorn leaves this timer running, which keeps the last request in memory.
             self.timeout_keep_alive_task.cancel()
         self._request_state()["has_hung_up"] = True
+        # uvicorn only counts replies. This also tells the server of clients that hang up between two of its ticks.
+        self.server_state.total_requests += 1
         self._reset_if_anonymous()
         super().connection_lost(exc)
 
@@ -142,8 +144,8 @@ class Connection(HttpToolsProtocol):
             raise ValueError("too many or too long headers, cookies or query parameters")
 
     def on_headers_complete(self) -> None:
-        self._head_bytes, self.held_parts = 0, self._head_parts
-        self.scope["state"]["head_parts"] = math.ceil(self._head_parts)
+        self._head_bytes, self.requested_at = 0, time.monotonic()
+        self.held_parts = self.scope["state"]["head_parts"] = math.ceil(self._head_parts)
         parts = bytes(self._header_buffer).split(b"\0")[:-1]
         self._header_buffer.clear()
         for name, value in zip(parts[::2], parts[1::2], strict=True):
@@ -280,7 +282,7 @@ class _Server(uvicorn.Server):
         )
         super().__init__(config)
         self._growth = MemoryGrowth()  # Jinja leaves the values of a page in reference cycles.
-        self._replies = 0  # At the last tick.
+        self._requests, self._was_busy = 0, False  # At the last tick.
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
         thread = threading.get_ident()
@@ -305,21 +307,26 @@ class _Server(uvicorn.Server):
         self._loading = asyncio.create_task(in_thread(load_templates))
 
     def _limit_held_parts(self) -> None:
-        """Closes waiting connections if they have too many headers, which clients could use to fragment the heap."""
+        """Closes waiting connections if they have too many headers, which clients could use to fragment the heap.
 
-        def rank(each: Connection) -> tuple[bool, bool, bool, float]:
-            # Unusually long requests go first, then idle connections, then requests without credentials.
-            is_usual = each.held_parts <= _USUAL_HEAD_PARTS
-            return is_usual, not each.has_replied(), each.owner() not in (None, ANYONE), each.active_at
+        It starts with the owner who holds the most, so that nobody can push out the requests of others.
+        """
 
-        ours = (each for each in self.server_state.connections if isinstance(each, Connection))
-        waiting = [each for each in ours if each.is_waiting() or each.owner() == ANYONE]
-        held = sum(each.held_parts for each in waiting)
-        for each in sorted(waiting, key=rank):
-            if held <= MAX_HELD_PARTS:
-                break
-            held -= each.held_parts
-            each.transport.abort()
+        def rank(each: Connection) -> tuple[bool, bool, float]:
+            # Unusually long requests go first, then idle connections, then the oldest requests, even if they're active.
+            return each.held_parts <= _USUAL_HEAD_PARTS, not each.has_replied(), each.requested_at
+
+        ours = (each for each in self.server_state.connections if isinstance(each, Connection) and each.held_parts)
+        closable: defaultdict[str | None, deque[Connection]] = defaultdict(deque)
+        held: Counter[str | None] = Counter()
+        for each in sorted((each for each in ours if each.is_waiting() or each.owner() == ANYONE), key=rank):
+            closable[each.owner()].append(each)
+            held[each.owner()] += each.held_parts
+        while held.total() > MAX_HELD_PARTS:
+            [(owner, _)] = held.most_common(1)
+            connection = closable[owner].popleft()
+            held[owner] -= connection.held_parts
+            connection.transport.abort()
 
     async def on_tick(self, counter: int) -> bool:
         # The script may have raised its limit for open files.
@@ -333,10 +340,9 @@ class _Server(uvicorn.Server):
         self._limit_held_parts()
         # Without clients, it's the script around the app that needs more memory.
         state = self.server_state
-        self._growth.check(
-            is_from_clients=bool(state.connections or state.tasks) or state.total_requests > self._replies
-        )
-        self._replies = self.server_state.total_requests
+        is_busy = bool(state.connections or state.tasks)
+        self._growth.check(is_from_clients=is_busy or self._was_busy or state.total_requests > self._requests)
+        self._requests, self._was_busy = state.total_requests, is_busy
         return await super().on_tick(counter)
 
 
