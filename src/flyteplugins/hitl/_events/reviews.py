@@ -571,13 +571,14 @@ class Progress:
         self._store = store
         self._cache: OrderedDict[str, ReviewState] = OrderedDict()
         self._caching = threading.Lock()  # A script and its app share this from two threads.
+        self._clears = 0
         clear_on_growth(self._clear_cache)
 
     async def review_state(self, request_id: str) -> ReviewState:
         if self._cache.get(request_id, ReviewState()).size > LARGE_BYTES:
             await reserve_memory()
-        cache = self._cache
-        state = cache.get(request_id) or await self._skip_to_snapshot(request_id, ReviewState())
+        clears = self._clears
+        state = self._cache.get(request_id) or await self._skip_to_snapshot(request_id, ReviewState())
         at_once = 1
         while True:
             numbers = range(state.number, state.number + at_once)
@@ -590,7 +591,7 @@ class Progress:
             if state.size > LARGE_BYTES:
                 await reserve_memory()
             if None in read:
-                self._cache_state(cache, request_id, state)
+                self._cache_state(clears, request_id, state)
                 return state
             del read, batches  # Free them before reading more.
             # Another app may have added many large entries. A snapshot follows each, so they don't have to be read.
@@ -619,7 +620,7 @@ class Progress:
         Raises:
             InvalidAnswer: All decisions together would be too long for a review of `item_count` items.
         """
-        cache = self._cache
+        clears = self._clears
         state, count = await self.review_state(request_id), len(batch.versions)
         while batch.nonce not in state.nonces:
             if count:
@@ -648,7 +649,7 @@ class Progress:
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
             state = await in_thread(ReviewState.from_snapshot, snapshot)
-        self._cache_state(cache, request_id, state)
+        self._cache_state(clears, request_id, state)
         return state, count - len(batch.versions)
 
     async def _skip_to_snapshot(self, request_id: str, known: ReviewState) -> ReviewState:
@@ -659,11 +660,16 @@ class Progress:
         return known if snapshot is None else await in_thread(ReviewState.from_snapshot, snapshot)
 
     def _clear_cache(self) -> None:
-        # Running calls still write to the old cache. Otherwise, they would put the same objects back.
-        self._cache = OrderedDict()
-
-    def _cache_state(self, cache: OrderedDict[str, ReviewState], request_id: str, state: ReviewState) -> None:
         with self._caching:
+            self._cache.clear()
+            self._clears += 1
+
+    def _cache_state(self, clears: int, request_id: str, state: ReviewState) -> None:
+        """Caches a state, unless the cache was cleared since the call began. That would put the same objects back."""
+        cache = self._cache
+        with self._caching:
+            if clears != self._clears:
+                return
             # Concurrent calls may finish in any order.
             cache[request_id] = state = max(state, cache.pop(request_id, state), key=attrgetter("number"))
             cached = cache.values()
