@@ -138,6 +138,8 @@ class ErrorsMiddleware:
             else:
                 response = await _reply(HttpRequest(scope, receive), error)
                 await response(scope, receive, send)
+            # Jinja leaves the error in a reference cycle, and its frames hold the whole body.
+            error.__traceback__ = error.__context__ = error.__cause__ = None
         finally:
             # The server keeps the scope for as long as the connection is open, and a form may be very large.
             scope.get("state", {}).pop("attempt", None)

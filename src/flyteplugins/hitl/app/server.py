@@ -27,6 +27,7 @@ from starlette.responses import Response as HttpResponse
 from starlette.routing import Mount, Route, Router
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
+from uvicorn.server import ServerState
 
 from .._core.concurrency import in_thread, run_sync
 from .._core.memory import MemoryGrowth, tune_allocator
@@ -67,12 +68,17 @@ _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
 
 
+class _State(ServerState):
+    has_input = False  # Whether a client has connected or sent anything since the last tick.
+
+
 class Connection(HttpToolsProtocol):
     """Disconnects silent clients. With too many connections, it starts with the owner who has the most.
 
     uvicorn itself only limits how long a connection is idle after a reply, and accepts headers of any size.
     """
 
+    server_state: _State
     active_at = made_at = requested_at = 0.0
     held_parts = 0  # Of the last request, which stays in memory until the client sends another.
     _head_bytes = 0
@@ -83,6 +89,7 @@ class Connection(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self.active_at = self.made_at = time.monotonic()
+        self.server_state.has_input = True
         transport.max_size = _READ_BYTES  # type: ignore[attr-defined]
         connection = transport.get_extra_info("socket")
         with suppress(AttributeError, OSError):  # Not all systems have `TCP_NOTSENT_LOWAT`.
@@ -101,13 +108,12 @@ class Connection(HttpToolsProtocol):
             # After a reset, uvicorn leaves this timer running, which keeps the last request in memory.
             self.timeout_keep_alive_task.cancel()
         self._request_state()["has_hung_up"] = True
-        # uvicorn only counts replies. This also tells the server of clients that hang up between two of its ticks.
-        self.server_state.total_requests += 1
         self._reset_if_anonymous()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
         self.active_at = time.monotonic()
+        self.server_state.has_input = True
         self._head_bytes += len(data)
         super().data_received(data)
         if self._head_bytes > _MAX_HEAD_BYTES and not self.transport.is_closing():
@@ -282,7 +288,8 @@ class _Server(uvicorn.Server):
         )
         super().__init__(config)
         self._growth = MemoryGrowth()  # Jinja leaves the values of a page in reference cycles.
-        self._requests, self._was_busy = 0, False  # At the last tick.
+        self.server_state: _State = _State()
+        self._was_busy = False  # At the last tick.
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
         thread = threading.get_ident()
@@ -340,9 +347,8 @@ class _Server(uvicorn.Server):
         self._limit_held_parts()
         # Without clients, it's the script around the app that needs more memory.
         state = self.server_state
-        is_busy = bool(state.connections or state.tasks)
-        self._growth.check(is_from_clients=is_busy or self._was_busy or state.total_requests > self._requests)
-        self._requests, self._was_busy = state.total_requests, is_busy
+        self._growth.check(is_from_clients=state.has_input or bool(state.tasks) or self._was_busy)
+        state.has_input, self._was_busy = False, bool(state.tasks)
         return await super().on_tick(counter)
 
 
