@@ -70,7 +70,7 @@ Country: Any = Literal[tuple(range(250))]
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     folder = tmp_path_factory.mktemp("limits")
-    with running_site(str(folder / "store"), folder) as running:
+    with running_site(str(folder / "store"), folder, environment={"PYTHONMALLOC": ""}) as running:
         yield running
 
 
@@ -226,6 +226,12 @@ def test_long_decisions_of_many_reviews_do_not_stay_in_memory(site: Site) -> Non
         body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
         assert site.client.post("/review/progress", json=body).status_code == 200
     assert reset_peak_memory(site) - before < 100 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the environment of another process")
+def test_the_app_uses_the_system_allocator(site: Site) -> None:
+    """With Python's own, a few small objects keep hundreds of megabytes. Showing that takes minutes of requests."""
+    assert b"PYTHONMALLOC=malloc" in Path(f"/proc/{site.pid}/environ").read_bytes().split(b"\0")
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")

@@ -138,6 +138,7 @@ def test_an_app_killed_at_each_write_accepts_one_answer(
     monkeypatch.setenv("FLYTE_HITL_ENDPOINT", f"http://{LOOPBACK}:{port}")
     monkeypatch.setenv("FLYTE_HITL_CHECK_ENDPOINT", "false")
     monkeypatch.setenv("FLYTE_HITL_PROGRESS", "false")
+    monkeypatch.setenv("PYTHONMALLOC", "default")  # Otherwise, the app would restart itself each time.
     event = hitl.new_event("hours", data_type=int, poll_interval_seconds=POLL_SECONDS)
     person, observer = Person(["12"], link_to(event), event.form_url), Observer(store_url)
     for _ in range(MOST_KILLS):

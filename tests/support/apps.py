@@ -54,7 +54,9 @@ def running_app(
     url, log = f"http://{LOOPBACK}:{port}", folder / f"app-{port}.log"
     command = ["-m", "flyteplugins.hitl.app", "--port", str(port)]
     command += ["--no-default-store"] if store is None else ["--store", store]
-    process = _ForkedServer(command, log=log, environment={**os.environ, **(environment or {})})
+    # Without `PYTHONMALLOC`, the app restarts itself, which takes seconds. Tests of its memory set it to "".
+    variables = {**os.environ, "PYTHONMALLOC": "default", **(environment or {})}
+    process = _ForkedServer(command, log=log, environment=variables)
     try:
         process.start(lambda: httpx.get(f"{url}/health", timeout=2).status_code == 200)
         yield RunningApp(url, store or "", log, process)

@@ -258,6 +258,7 @@ def _run(descriptors: Sequence[int], command: Sequence[str], environment: Mappin
     os.environ.clear()
     os.environ.update(environment)
     sys.path[1:1] = filter(None, environment.get("PYTHONPATH", "").split(os.pathsep))
+    sys.orig_argv = [sys.executable, *command]
     if command[0] == "-m":
         sys.argv = [*command[1:]]
         runpy.run_module(command[1], run_name="__main__", alter_sys=True)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import gc
 import mmap
+import os
 import sys
 import time
 import weakref
@@ -54,6 +55,17 @@ class MemoryGrowth:
             _call_glibc("malloc_trim", 0)
             memory, self._growth = _memory_bytes(), 0
         self._memory = memory
+
+
+def restart_with_malloc() -> None:
+    """Runs this process's command again with the system's allocator, unless `PYTHONMALLOC` is set. Linux only.
+
+    Python's own allocator only returns memory in arenas of 1 MiB, and one object keeps its whole arena. So clients
+    could make the process grow without limit. glibc returns every free page. Python only reads this setting at startup.
+    """
+    if sys.platform == "linux" and not os.environ.get("PYTHONMALLOC"):
+        command = [sys.executable, *sys.orig_argv[1:]]
+        os.execve(sys.executable, command, {**os.environ, "PYTHONMALLOC": "malloc"})  # noqa: S606
 
 
 def tune_allocator() -> None:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import logging
+import sys
 from contextlib import closing
 
 import rich_click as click
 
 from .._core.concurrency import run_sync
+from .._core.memory import restart_with_malloc
 from .._core.settings import Settings
 from .._events.service import Service
 from .._flyte.context import open_store
@@ -30,6 +32,8 @@ from .session import Output, common_options, examples, find_store
 @common_options
 def serve(host: str, port: int, no_default_store: bool, store: str | None, as_json: bool) -> None:
     """Run the web app that shows the forms."""
+    if "serve" in sys.argv and sys.stdout is sys.__stdout__:  # Not if another program calls this in its own process.
+        restart_with_malloc()
     from ..app import ports, server
 
     output = Output(as_json=as_json, store=store)
