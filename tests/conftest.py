@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import functools
 import gc
+import logging
 import signal
-from collections.abc import Iterator
+from collections.abc import Iterator, ValuesView
 from pathlib import Path
+from typing import Any
 
 import httpx
 import pytest
@@ -29,6 +31,16 @@ vars(_transports)["create_ssl_context"] = functools.cache(httpx.create_ssl_conte
 
 # A shell makes background jobs ignore Ctrl-C, and the scripts under test would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+class _Loggers(dict[str, Any]):
+    """pytest 9 iterates over all loggers before each phase of a test, and fails if an app's thread adds one."""
+
+    def values(self) -> ValuesView[Any]:  # type: ignore[override]
+        return self.copy().values()
+
+
+logging.root.manager.loggerDict = _Loggers(logging.root.manager.loggerDict)
 
 
 def pytest_collection() -> None:
