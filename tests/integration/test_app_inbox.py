@@ -237,7 +237,7 @@ def test_only_the_user_of_a_script_can_open_its_inbox_from_the_process_list(
         else:
             patched.setattr(os, "getuid", lambda: 1)
         stranger.settimeout(30)
-        # After a normal close, it could make Linux keep the socket. The reset may arrive before `connect` returns.
+        # A normal close would let the stranger keep the socket. The reset may arrive before `connect` returns.
         with pytest.raises(ConnectionResetError):  # noqa: PT012
             stranger.connect(("127.0.0.1", urlsplit(address).port))
             stranger.recv(1)

@@ -250,7 +250,7 @@ def test_saved_decisions_do_not_fragment_the_memory(site: Site) -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_requests_whose_clients_hang_up_use_little_memory(site: Site) -> None:
-    """Each error page leaves 2 MB of garbage. The app is idle in between, as if the memory weren't used for clients."""
+    """Each error page leaves 2 MB of garbage. The app is idle in between, so it could blame the growth on a script."""
     body = "value=😀".encode().ljust(500_000, b"a")
     head = b"POST /submit HTTP/1.1\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 500000\r\n\r\n"
     before = reset_peak_memory(site)

@@ -40,7 +40,7 @@ from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.blobs import Blobs
 from flyteplugins.hitl._storage.records import Attachment
 from flyteplugins.hitl.app.rendering import rounded
-from flyteplugins.hitl.errors import InvalidParameter
+from flyteplugins.hitl.errors import InvalidParameter, StoreUnavailable
 from tests.support.browser import browser_path
 from tests.support.files import GIF, HTML, MP4, PDF, SVG, png, wav
 from tests.unit.attachments import draft, draft_error, file_content, preview_json, save_attachments, with_attachments
@@ -289,6 +289,20 @@ def test_a_download_that_fails_halfway_is_not_used(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(File, "open_sync", lambda *_: Interrupted(b"a,b\n1,2\n"))
 
     assert "can't be read" in draft_error(show.Table(File(path="https://example.org/costs.csv")))
+
+
+def test_a_download_is_retried_if_obstore_panics(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    class PanicException(BaseException):
+        """What obstore's blocking calls raise if its credentials can't be renewed."""
+
+    def panic(*_: object) -> None:
+        raise PanicException
+
+    monkeypatch.setattr(File, "open_sync", panic)
+    with pytest.raises(StoreUnavailable) as raised:
+        to_show_object(File(path="https://example.org/costs.txt"), Workspace(get_folder=lambda: tmp_path, stem="a"))
+
+    assert 60 <= raised.value.retry_for_seconds < 300
 
 
 def test_a_download_is_not_written_into_a_replaced_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -165,8 +165,11 @@ class TestEnvironment:
             environment = {**os.environ, "AWS_ENDPOINT_URL": "http://localhost:9000", "AWS_REGION": "here", **variables}
             return run_python("-c", script, environment=environment, check=True).stdout.strip()
 
-        assert told() == "['HITL_APP_VERSION']"
-        assert told(RUN_NAME="r1", ACTION_NAME="a0") == "['AWS_ENDPOINT_URL', 'AWS_REGION', 'HITL_APP_VERSION']"
+        assert told() == "['HITL_APP_VERSION', 'PYTHONMALLOC']"
+        assert (
+            told(RUN_NAME="r1", ACTION_NAME="a0")
+            == "['AWS_ENDPOINT_URL', 'AWS_REGION', 'HITL_APP_VERSION', 'PYTHONMALLOC']"
+        )
 
     @pytest.mark.usefixtures("program")
     def test_tasks_that_depend_on_it_know_its_image(self) -> None:

@@ -19,7 +19,14 @@ import flyte.storage
 from pydantic import JsonValue
 
 from .._forms.files import UPLOAD_ID
-from .._storage.objects import folder_at, is_disk_down, is_disk_full, seconds_to_retry, without_secrets
+from .._storage.objects import (
+    folder_at,
+    is_disk_down,
+    is_disk_full,
+    panics_as_errors,
+    seconds_to_retry,
+    without_secrets,
+)
 from .._text import type_of
 from ..errors import StoreUnavailable
 
@@ -246,12 +253,10 @@ def _download(value: Any, workspace: Workspace) -> Path:
     if copy.exists():
         return copy
     try:
-        # The copy first. If the question is canceled in the meantime, another user could replace its deleted folder.
-        with copy.open("wb") as local, _open_remote(value) as remote:
+        # Open the copy first. A cancellation deletes its folder, and another user could then recreate it.
+        with panics_as_errors(), copy.open("wb") as local, _open_remote(value) as remote:
             shutil.copyfileobj(remote, local, 4 * 1024 * 1024)
-    except BaseException as error:  # Each storage library raises its own errors.
-        if not isinstance(error, Exception) and type(error).__name__ != "PanicException":  # From obstore's Rust code.
-            raise
+    except Exception as error:  # Each storage library raises its own errors.
         with suppress(OSError):  # Otherwise, the next call would treat the partial file as complete.
             copy.unlink()
         if is_disk_full(error):

@@ -1,7 +1,7 @@
 """Keeps large answers from making a process grow.
 
 Freed answers can stay in memory for three reasons. Python collects reference cycles by their number, not their size.
-glibc keeps the blocks that each thread has freed. And one small object in a cache can hold a whole pool of 16 KiB.
+glibc keeps the blocks that each thread has freed. And one small cached object can keep a whole pool in memory.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _cache_clearers: set[weakref.WeakMethod[Callable[[], None]]] = set()
 
 
 def clear_on_growth(clear: Callable[[], None]) -> None:
-    """Registers a method that clears a cache of objects from clients, for as long as its object exists."""
+    """Registers a method that clears a cache when memory grows. This doesn't keep its object alive."""
     _cache_clearers.add(weakref.WeakMethod(clear, _cache_clearers.discard))
 
 

@@ -665,7 +665,7 @@ class Progress:
             self._clears += 1
 
     def _cache_state(self, clears: int, request_id: str, state: ReviewState) -> None:
-        """Caches a state, unless the cache was cleared since the call began. That would put the same objects back."""
+        """Caches a state, unless the cache was cleared after the caller started. Caching it would undo the clear."""
         cache = self._cache
         with self._caching:
             if clears != self._clears:

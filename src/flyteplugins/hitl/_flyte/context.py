@@ -414,7 +414,7 @@ def _local_report_folder() -> Path | None:
 
 
 class _LocalContent(list[str]):
-    """The content of a tab, which counts as empty while the disk is full, or the folder isn't private.
+    """The content of a tab. It counts as empty if the disk is full or the folder isn't private.
 
     If any tab has content, Flyte saves the report at the end of the task. On a full disk, that fails the task.
     """

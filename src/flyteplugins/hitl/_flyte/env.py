@@ -202,7 +202,8 @@ def app_environment(
         port=_PORT,
         resources=flyte.Resources(cpu=settings.cpu, memory=settings.memory),
         scaling=flyte.app.Scaling(replicas=(settings.min_replicas, settings.max_replicas)),
-        env_vars=dict(sorted(variables.items())),
+        # Without `PYTHONMALLOC`, the app would restart itself to set it.
+        env_vars=dict(sorted({**variables, "PYTHONMALLOC": "malloc"}.items())),
         service_account=settings.service_account,
     )
 

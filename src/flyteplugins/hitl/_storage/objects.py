@@ -598,20 +598,21 @@ _ERROR_CODE = re.compile(r"<Code>(\w{1,80})</Code>")
 
 @contextlib.contextmanager
 def panics_as_errors() -> Iterator[None]:
-    """Turns a panic in obstore into one of `ERRORS`. It panics if AWS's metadata service replies with a web page."""
+    """Raises obstore's panics as `GenericError`. obstore panics if AWS's metadata service returns a web page."""
     try:
         yield
-    except Exception as error:
-        if type(error).__name__ != _PANIC:  # This class can't be imported.
+    except BaseException as error:
+        # From its async and blocking calls. Neither class can be imported.
+        if type(error).__name__ not in (_PANIC, "PanicException"):
             raise
         raise GenericError(_PANIC) from None
 
 
-def _cause_of(error: BaseException) -> _Cause | None:
+def _cause_of(error: Exception) -> _Cause | None:
     return next((cause for cause in _CAUSES if re.search(cause.pattern, str(error))), None)
 
 
-def seconds_to_retry(error: BaseException) -> float:
+def seconds_to_retry(error: Exception) -> float:
     """How long an error from a bucket may last before it counts as permanent."""
     cause = _cause_of(error)
     return math.inf if cause is None else cause.retry_for_seconds
@@ -623,12 +624,12 @@ def is_disk_down(error: Exception) -> bool:
     return code in _TRANSIENT_DISK_ERRORS and code != errno.EROFS
 
 
-def is_disk_full(error: BaseException) -> bool:
+def is_disk_full(error: Exception) -> bool:
     # `tempfile` hides the reason if it can't write to any folder.
     return _errno_of(error) in (errno.ENOSPC, errno.EDQUOT) or "No usable temporary directory" in str(error)
 
 
-def _errno_of(error: BaseException) -> int | None:
+def _errno_of(error: Exception) -> int | None:
     """The system's error number. obstore only has it in its messages."""
     found = re.search(r"\(os error (\d+)\)", str(error))
     return int(found[1]) if found else getattr(error, "errno", None)

@@ -233,7 +233,8 @@ async def state_for_page(
 
     async def wait_for_turn() -> Callable[[], Awaitable[None]] | None:
         await take_turn(http_request, state.limits.reads)
-        return memory_limiter.get()  # On Python 3.10, this runs in another task, which has its own context.
+        # On Python 3.10, `with_timeout` runs this in another task, so pass the limiter back to the caller.
+        return memory_limiter.get()
 
     try:
         admit(http_request, request_id)

@@ -370,7 +370,8 @@ async def _spool_body(http_request: HttpRequest, bytes_of_files: int = 0) -> Asy
             size += len(chunk)
             if size > max_body_bytes + bytes_of_files:
                 raise error
-            if 0 < len(chunk) == size != declared_length(http_request):
+            is_first_chunk = 0 < size == len(chunk)
+            if is_first_chunk and size != declared_length(http_request):
                 # The rest may take a while, and requests without an owner are the first to be closed in a flood.
                 await _admit_if_known(http_request, chunk[:_END_BYTES])
             if size > _SMALL_BYTES:

@@ -170,7 +170,7 @@ async def open_link(url: str, settings: Settings) -> bool:
                     tasks.append(asyncio.create_task(redirect(client.dup())))
                 else:
                     with suppress(OSError):
-                        port_keeper.limit_client(client)
+                        port_keeper.limit_client(client)  # Closing then resets it, so Linux doesn't keep the socket.
             await asyncio.sleep(0)  # `sock_accept` doesn't let other tasks run while connections are waiting.
 
     with closing(await in_thread(partial(take_port, None, use_keepers=_uses_keepers(settings)))) as port:

@@ -39,7 +39,7 @@ from .api import Health
 from .application import HeadersMiddleware, create_app
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .state import ANYONE, MAX_HELD_PARTS, READINESS_CHECKS, Proofs, max_connections, running_servers
+from .state import ANYONE, MAX_TOTAL_HEAD_PARTS, READINESS_CHECKS, Proofs, max_connections, running_servers
 
 logger = logging.getLogger("flyteplugins.hitl.app")
 
@@ -69,7 +69,7 @@ _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would kee
 
 
 class _State(ServerState):
-    has_input = False  # Whether a client has connected or sent anything since the last tick.
+    was_active = False  # Whether a client has connected, sent data or had a request running since the last tick.
 
 
 class Connection(HttpToolsProtocol):
@@ -80,7 +80,7 @@ class Connection(HttpToolsProtocol):
 
     server_state: _State
     active_at = made_at = requested_at = 0.0
-    held_parts = 0  # Of the last request, which stays in memory until the client sends another.
+    held_parts = 0  # In the head of the last request, which stays in memory until the next request.
     _head_bytes = 0
     _parsed_bytes = 0  # One read may bring the end of a long head, and reset `_head_bytes`.
     _head_parts = 0.0
@@ -89,7 +89,7 @@ class Connection(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self.active_at = self.made_at = time.monotonic()
-        self.server_state.has_input = True
+        self.server_state.was_active = True
         transport.max_size = _READ_BYTES  # type: ignore[attr-defined]
         connection = transport.get_extra_info("socket")
         with suppress(AttributeError, OSError):  # Not all systems have `TCP_NOTSENT_LOWAT`.
@@ -113,7 +113,7 @@ class Connection(HttpToolsProtocol):
 
     def data_received(self, data: bytes) -> None:
         self.active_at = time.monotonic()
-        self.server_state.has_input = True
+        self.server_state.was_active = True
         self._head_bytes += len(data)
         super().data_received(data)
         if self._head_bytes > _MAX_HEAD_BYTES and not self.transport.is_closing():
@@ -124,7 +124,7 @@ class Connection(HttpToolsProtocol):
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
         self._parsed_bytes, self._head_parts, self._chunks_left = 0, 0, _FREE_CHUNKS
-        # One buffer until the head is complete. With an object for each header, slow clients could fragment the heap.
+        # Collect the headers in one buffer. Separate objects would let slow clients fragment the heap.
         self._header_buffer = bytearray()
         super().on_message_begin()
 
@@ -289,7 +289,6 @@ class _Server(uvicorn.Server):
         super().__init__(config)
         self._growth = MemoryGrowth()  # Jinja leaves the values of a page in reference cycles.
         self.server_state: _State = _State()
-        self._was_busy = False  # At the last tick.
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
         thread = threading.get_ident()
@@ -320,7 +319,7 @@ class _Server(uvicorn.Server):
         """
 
         def rank(each: Connection) -> tuple[bool, bool, float]:
-            # Unusually long requests go first, then idle connections, then the oldest requests, even if they're active.
+            # Close requests with unusually many headers first, then idle connections, then the oldest requests.
             return each.held_parts <= _USUAL_HEAD_PARTS, not each.has_replied(), each.requested_at
 
         ours = (each for each in self.server_state.connections if isinstance(each, Connection) and each.held_parts)
@@ -329,7 +328,7 @@ class _Server(uvicorn.Server):
         for each in sorted((each for each in ours if each.is_waiting() or each.owner() == ANYONE), key=rank):
             closable[each.owner()].append(each)
             held[each.owner()] += each.held_parts
-        while held.total() > MAX_HELD_PARTS:
+        while held.total() > MAX_TOTAL_HEAD_PARTS:
             [(owner, _)] = held.most_common(1)
             connection = closable[owner].popleft()
             held[owner] -= connection.held_parts
@@ -345,10 +344,10 @@ class _Server(uvicorn.Server):
             for each in sorted(closable, key=lambda each: each.active_at)[:excess]:
                 each.transport.abort()
         self._limit_held_parts()
-        # Without clients, it's the script around the app that needs more memory.
+        # If no client was active, the growth came from the script, not the app.
         state = self.server_state
-        self._growth.check(is_from_clients=state.has_input or bool(state.tasks) or self._was_busy)
-        state.has_input, self._was_busy = False, bool(state.tasks)
+        self._growth.check(is_from_clients=state.was_active or bool(state.tasks))
+        state.was_active = bool(state.tasks)
         return await super().on_tick(counter)
 
 

@@ -32,8 +32,8 @@ _MAX_NAME_CHARACTERS = 200
 _MAX_CONNECTIONS = 256
 """These need at most about 130 MB together. A proxy in front of the app uses far fewer."""
 
-MAX_HELD_PARTS = 4_096
-"""The headers, cookies and parameters that each owner's requests may hold, and so may all waiting connections together.
+MAX_TOTAL_HEAD_PARTS = 4_096
+"""The limit for headers, cookies and parameters: of each owner's running requests, and of all waiting connections.
 
 Each can keep two of Python's 16 KiB pools from being reused.
 """
@@ -84,7 +84,7 @@ class Limits:
 
     def __init__(self) -> None:
         self.requests: Counter[str] = Counter()  # Running requests, by owner.
-        self.head_parts: Counter[str] = Counter()  # Of these requests, even if their clients have hung up.
+        self.head_parts: Counter[str] = Counter()  # Their headers, cookies and parameters, even after a hang-up.
         self.disk: dict[int, tuple[str, int]] = {}  # The owner and size of temporary files, by request.
         self.incoming_file_forms = Slots(_MAX_CONNECTIONS)  # One per owner, so slow senders only delay themselves.
         self.file_forms = Slots(4)  # Limits fully received forms, so they don't pile up in memory.
@@ -265,7 +265,8 @@ def admit(connection: HTTPConnection, owner: str) -> None:
     max_requests = max_connections() * 3 // 4  # The other connections stay free for new requests.
     requests, parts = limits.requests[owner], getattr(connection.state, "head_parts", 0)
     if requests >= _MIN_REQUESTS and (
-        requests >= 2 * (max_requests - limits.requests.total()) or limits.head_parts[owner] + parts > MAX_HELD_PARTS
+        requests >= 2 * (max_requests - limits.requests.total())
+        or limits.head_parts[owner] + parts > MAX_TOTAL_HEAD_PARTS
     ):
         raise TooManyRequests("The app is busy with too many requests like this one. Try again in a moment.")
     # A long reply is sent after `release`, and its connection must keep its owner until then.

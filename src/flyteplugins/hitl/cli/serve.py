@@ -32,7 +32,7 @@ from .session import Output, common_options, examples, find_store
 @common_options
 def serve(host: str, port: int, no_default_store: bool, store: str | None, as_json: bool) -> None:
     """Run the web app that shows the forms."""
-    if "serve" in sys.argv and sys.stdout is sys.__stdout__:  # Not if another program calls this in its own process.
+    if "serve" in sys.argv and sys.stdout is sys.__stdout__:  # Don't restart a program that calls this, such as a test.
         restart_with_malloc()
     from ..app import ports, server
 
