@@ -289,6 +289,15 @@ def test_an_outage_is_logged_once_and_only_delays_conditions(task: Task, caplog:
     assert caplog.text.count("Flyte's UI") == 1
 
 
+def test_a_signal_counts_even_if_flyte_could_not_write_it_to_its_database(task: Task) -> None:
+    event = task.ask(timeout_seconds=20, on_timeout=False)
+    condition = task.condition(event)
+    condition.is_in_database = False
+    condition.signal(True)
+
+    assert event.wait() is True
+
+
 def test_conditions_work_after_a_404_from_a_gateway(task: Task) -> None:
     task.flyte.error = Code.UNIMPLEMENTED
     event = task.ask()

@@ -212,6 +212,11 @@ class Condition:
     phase: str = "PAUSED"
     value: object = None
     reason: str = ""
+    is_in_database: bool = True  # Whether the signal is. Flyte doesn't retry that write.
+
+    @property
+    def literal(self) -> dict[str, Any]:
+        return {"scalar": {"primitive": {_PRIMITIVES[self.type][1]: self.value}}}
 
     @property
     def type(self) -> str:
@@ -266,15 +271,18 @@ class RunService:
                 if sent.get(name) != condition.phase:
                     sent[name] = condition.phase
                     update = {"action_id": {"name": name}, "phase": f"ACTION_PHASE_{sent[name]}"}
-                    yield actions_service_pb2.WatchForUpdatesResponse(action_update=update)
+                    yield actions_service_pb2.WatchForUpdatesResponse(
+                        action_update={**update, "value": condition.literal}
+                    )
             if tick == 0:
                 yield actions_service_pb2.WatchForUpdatesResponse(control_message={"sentinel": True})
             await asyncio.sleep(_TICK)
 
     async def get_action_details(self, request: Any, ctx: object) -> Any:
         condition = self._find(request)
-        status = {"phase": f"ACTION_PHASE_{condition.phase}"}
-        output = {"scalar": {"primitive": {_PRIMITIVES[condition.type][1]: condition.value}}}
+        if not condition.is_in_database:
+            condition = Condition(condition.spec)
+        status, output = {"phase": f"ACTION_PHASE_{condition.phase}"}, condition.literal
         return run_service_pb2.GetActionDetailsResponse(details={"status": status, "signal_info": {"output": output}})
 
     async def signal_event(self, request: Any, ctx: object) -> Any:

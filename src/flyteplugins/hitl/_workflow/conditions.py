@@ -24,7 +24,6 @@ from connectrpc.code import Code
 from connectrpc.errors import ConnectError
 from flyte._initialize import get_client
 from flyte.models import ActionID
-from flyte.syncify import syncify
 from flyteidl2.actions import actions_service_pb2
 from flyteidl2.actions.actions_service_connect import ActionsServiceClient
 from flyteidl2.common import phase_pb2
@@ -37,6 +36,7 @@ from .._events.answers import Check, Submission, format_errors
 from .._events.links import Credentials, FormLink
 from .._events.service import Service
 from .._events.waiter import LONGEST_INTERVAL, Waiter, backoff
+from .._flyte.serving import call_flyte
 from .._forms.choices import has_plain_labels
 from .._forms.form import Form
 from .._storage.objects import REFUSED_SECONDS
@@ -69,7 +69,7 @@ class Conditions:
         self._work: set[asyncio.Task[Any]] = set()
         self._watching: asyncio.Task[None] | None = None
         self._followers: dict[str, asyncio.Task[Phase | None]] = {}
-        self._endings: defaultdict[str, asyncio.Future[Phase]] = defaultdict(asyncio.Future)
+        self._endings: defaultdict[str, asyncio.Future[Condition]] = defaultdict(asyncio.Future)
         self._creating = asyncio.Lock()
         self._listed = asyncio.Event()
         self._exiting = asyncio.Event()
@@ -140,13 +140,13 @@ class Conditions:
         if _why_form_only(request, form):
             return ["This question can only be answered in the form."]
         pauses = (backoff(count, _LONGEST_PAUSE) / 4 for count in itertools.count(1))
-        while (signal := await self._flyte.get(action)) is None or signal.value is None:
+        while (value := await self._signaled_value(action)) is None:
             if await self._service.response(request):
                 return ()
             await asyncio.sleep(next(pauses))
         try:
             submission = Submission(
-                value=parse_text(request, signal.value) if isinstance(signal.value, str) else signal.value,
+                value=parse_text(request, value) if isinstance(value, str) else value,
                 channel=Channel.CONDITION,
                 responder="someone in Flyte",  # By default, Flyte believes any name that a client sends.
                 idempotency_key=(await self._service.links()).call_id(action),  # Others must not use it first.
@@ -165,6 +165,14 @@ class Conditions:
             logger.warning("An answer to “%s” in Flyte came too late, so it doesn't count.", request.question.name)
         return ()
 
+    async def _signaled_value(self, action: str) -> Value | None:
+        """Prefers the value from the watch. If Flyte's database was down during the signal, it never gets the value."""
+        ending = self._endings[action]
+        if ending.done() and ending.result().value is not None:
+            return ending.result().value
+        stored = await self._flyte.get(action)
+        return None if stored is None else stored.value
+
     async def _watch(self) -> None:
         failures = 0
 
@@ -175,7 +183,7 @@ class Conditions:
 
         while True:
             try:
-                await self._flyte.watch(self._on_phase, on_listed)
+                await self._flyte.watch(self._on_update, on_listed)
             except Exception as error:
                 if failures:  # Proxies end idle streams, so one failure is normal.
                     self._warn(error)
@@ -185,13 +193,13 @@ class Conditions:
                 self._listed.set()
                 return
 
-    def _on_phase(self, action: str, phase: Phase) -> None:
+    def _on_update(self, action: str, condition: Condition) -> None:
         if not _ACTION.fullmatch(action):
             return
-        if phase == "open":
+        if condition.phase == "open":
             self._follower(action)
         elif not self._endings[action].done():
-            self._endings[action].set_result(phase)
+            self._endings[action].set_result(condition)
 
     # From the store to Flyte
 
@@ -212,7 +220,7 @@ class Conditions:
             outcome.cancel()
             exiting.cancel()
         if ending.done():
-            return ending.result()
+            return ending.result().phase
         response = outcome.result() if outcome.done() else await self._service.response(request)
         await self._close(action, request, response)
         return None
@@ -367,10 +375,18 @@ _PHASES: dict[int, Phase] = {
 }
 
 
+Value = bool | int | float | str
+
+
 @dataclass(frozen=True)
 class Condition:
     phase: Phase
-    value: bool | int | float | str | None
+    value: Value | None
+
+
+def _condition_of(phase: int, literal: Any) -> Condition:
+    fields = literal.scalar.primitive.ListFields()
+    return Condition(_PHASES.get(phase, "open"), fields[0][1] if fields else None)
 
 
 class ConditionClient:
@@ -411,13 +427,10 @@ class ConditionClient:
         """Reads a condition from Flyte's database, which is slightly behind `watch`."""
         request = run_service_pb2.GetActionDetailsRequest(action_id=self._id(action))
         reply = await self._call(self._runs.get_action_details, request, Code.NOT_FOUND)
-        if reply is None:
-            return None
-        fields = reply.details.signal_info.output.scalar.primitive.ListFields()
-        return Condition(_PHASES.get(reply.details.status.phase, "open"), fields[0][1] if fields else None)
+        return None if reply is None else _condition_of(reply.details.status.phase, reply.details.signal_info.output)
 
-    async def watch(self, on_phase: Callable[[str, Phase], None], on_listed: Callable[[], None]) -> None:
-        """Reports the phase of each child of the task, calls `on_listed`, and then reports changes for a while."""
+    async def watch(self, on_update: Callable[[str, Condition], None], on_listed: Callable[[], None]) -> None:
+        """Reports the state of each child of the task, calls `on_listed`, and then reports changes for a while."""
         request = actions_service_pb2.WatchForUpdatesRequest(parent_action_id=self._id(self._parent))
         call_soon = asyncio.get_running_loop().call_soon_threadsafe
 
@@ -427,9 +440,9 @@ class ConditionClient:
                     call_soon(on_listed)
                 else:
                     update = reply.action_update
-                    call_soon(on_phase, update.action_id.name, _PHASES.get(update.phase, "open"))
+                    call_soon(on_update, update.action_id.name, _condition_of(update.phase, update.value))
 
-        await _on_flyte_loop(listen, Code.DEADLINE_EXCEEDED)
+        await _call_flyte(listen, _WATCH_MS, Code.DEADLINE_EXCEEDED)
 
     async def signal(self, action: str, kind: str, value: object) -> None:
         request = run_service_pb2.SignalEventRequest(
@@ -454,25 +467,22 @@ class ConditionClient:
 
     async def _call(self, method: Callable[..., Awaitable[Any]], request: object, harmless: Code) -> Any:
         async with self._slots:
-            return await _on_flyte_loop(lambda: method(request, headers=self._headers, timeout_ms=_CALL_MS), harmless)
+            call = partial(method, request, headers=self._headers, timeout_ms=_CALL_MS)
+            return await _call_flyte(call, _CALL_MS, harmless)
 
     def _id(self, action: str) -> dict[str, object]:
         return {"run": self._run, "name": action}
 
 
-async def _on_flyte_loop(call: Callable[[], Awaitable[Any]], harmless: Code) -> Any:
-    """Makes a call on the loop that the client's sign-in belongs to. Returns `None` for the harmless error."""
-
-    async def attempt() -> tuple[Any, ConnectError | None]:
-        try:
-            return await call(), None
-        except ConnectError as error:
-            return None, error  # The client turns a cancellation into an error, which Python would log.
-
-    reply, error = await syncify(attempt).aio()
-    if error is not None and error.code is not harmless:
-        raise error
-    return reply
+async def _call_flyte(call: Callable[[], Awaitable[Any]], milliseconds: int, harmless: Code) -> Any:
+    """Returns `None` for the harmless error."""
+    try:
+        # The call's own timeout doesn't cover signing in, and a hung sign-in blocks all of the task's calls to Flyte.
+        return await call_flyte(call, 1.25 * milliseconds / 1000)
+    except ConnectError as error:
+        if error.code is not harmless:
+            raise
+        return None
 
 
 def _is_refusal(error: Exception, may_be_restarting: bool) -> bool:
