@@ -321,6 +321,8 @@ def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path
         b"GET /static" + b"/" * 1_000 + b"static/app.js HTTP/1.1\r\n\r\n",
         b"GET /health?" + b"%" * 5_000 + b" HTTP/1.1\r\n\r\n",
         b"GET /health HTTP/1.1\r\nCookie: x=" + b"\\" * 5_000 + b"\r\n\r\n",
+        b"GET /health HTTP/1.1\r\nCookie: x=" + b"\\a" * 1_000 + b"a" * 50_000 + b"\r\n\r\n",
+        b"GET /health HTTP/1.1\r\nConnection: " + b"," * 5_000 + b"\r\n\r\n",
     ],
     ids=[
         "a long header",
@@ -333,6 +335,8 @@ def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path
         "many slashes",
         "many escapes in the address",
         "many escapes in a cookie",
+        "escapes in a long cookie",
+        "many connection options",
     ],
 )
 def test_oversized_head_is_rejected(app: LocalApp, sent: bytes) -> None:

@@ -135,9 +135,7 @@ class Connection(HttpToolsProtocol):
             raise ValueError("the address is too long")
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        # Another program on this port can make a browser send any Dictionary-ID, and the app never parses it.
-        parsed = b"" if name.lower() == b"dictionary-id" else value
-        self._count(len(name) + len(value), 1 + parsed.count(b";") + parsed.count(b"\\") / _ESCAPES_PER_PART)
+        self._count(len(name) + len(value), _parts_of_header(name.lower(), value))
         # Not trailers. A proxy may pass them on, although it removes a client's own identity header.
         cycle: RequestResponseCycle | None = self.cycle
         if cycle is None or cycle.scope is not self.scope:
@@ -244,9 +242,13 @@ class Connection(HttpToolsProtocol):
 
     def _make_room(self) -> None:
         """Closes an idle connection or one without credentials. If there is none, closes this one."""
+        ours = (each for each in self.connections if isinstance(each, Connection))
+        others = [each for each in ours if each is not self and not each.is_gone()]
+        if len(others) < max_connections():
+            return
         _warn_of_many_connections()
-        others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
-        closable = [each for each in others if (each.is_waiting() or each.owner() == ANYONE) and not each.is_gone()]
+        # Also requests that no route has admitted yet. Otherwise, a burst of them would leave only uploads to close.
+        closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE)]
         counts = Counter(each.owner() for each in closable)
 
         def rank(each: Connection) -> tuple[int, float]:
@@ -254,6 +256,17 @@ class Connection(HttpToolsProtocol):
             return -counts[each.owner()], each.active_at if each.owner() else each.made_at
 
         min(closable, default=self, key=rank).transport.abort()
+
+
+def _parts_of_header(name: bytes, value: bytes) -> float:
+    """What a header counts as, by how much work it is to parse."""
+    if name == b"dictionary-id":  # Another program on this port can make a browser send any, and it's never parsed.
+        return 1
+    escapes = value.count(b"\\")
+    if name == b"cookie":  # Before Python 3.12.6, each escape scans the whole cookie (CVE-2024-7592).
+        escapes *= 1 + len(value) // 4096
+    commas = value.count(b",") if name == b"connection" else 0
+    return 1 + value.count(b";") + commas + escapes / _ESCAPES_PER_PART
 
 
 @cache
@@ -322,12 +335,13 @@ class _Server(uvicorn.Server):
             # Close requests with unusually many headers first, then idle connections, then the oldest requests.
             return each.held_parts <= _USUAL_HEAD_PARTS, not each.has_replied(), each.requested_at
 
-        ours = (each for each in self.server_state.connections if isinstance(each, Connection) and each.held_parts)
+        ours = (each for each in self.server_state.connections if isinstance(each, Connection) and not each.is_gone())
         closable: defaultdict[str | None, deque[Connection]] = defaultdict(deque)
         held: Counter[str | None] = Counter()
-        for each in sorted((each for each in ours if each.is_waiting() or each.owner() == ANYONE), key=rank):
-            closable[each.owner()].append(each)
-            held[each.owner()] += each.held_parts
+        for each in sorted(ours, key=rank):
+            if each.held_parts and (each.is_waiting() or each.owner() == ANYONE):
+                closable[each.owner()].append(each)
+                held[each.owner()] += each.held_parts
         while held.total() > MAX_TOTAL_HEAD_PARTS:
             [(owner, _)] = held.most_common(1)
             connection = closable[owner].popleft()
