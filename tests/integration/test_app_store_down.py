@@ -83,6 +83,19 @@ def test_another_app_confirms_no_decision_during_a_submission(broken: FaultySite
     assert saved.status_code == 429
 
 
+def test_a_closed_review_is_not_submitted_again(broken: FaultySite) -> None:
+    """That would put three copies of its decisions in memory. It would start by writing the marker."""
+    link = broken.site.review(["a"], allow_partial=True)
+    sent = {"request_id": link.request_id, "token": link.token, "seen": "0", "idempotency_key": "first"}
+    assert broken.site.client.post("/review/submit", data=sent).status_code == 303
+    broken.proxy.fail(matching("PUT", "/submitting/"), Fault.status(403), times=100)
+
+    others = [{}, {"comment": "Another"}, {"idempotency_key": "second"}]
+    replies = [broken.site.client.post("/review/submit", data=sent | each) for each in others]
+
+    assert [reply.status_code for reply in replies] == [303, 409, 409]
+
+
 def test_form_can_be_sent_again_after_an_outage(broken: FaultySite) -> None:
     link = broken.site.ask(str)
     form = parse_page(broken.site.client.get(link.form_url))

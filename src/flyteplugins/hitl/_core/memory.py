@@ -52,9 +52,14 @@ class MemoryGrowth:
             # A script with millions of objects would otherwise spend most of its time here while any request is open.
             slowdown = max(1, (time.thread_time() - began) / _USUAL_COLLECTION_SECONDS)
             self._limit = min(_GARBAGE_BYTES * slowdown, _MAX_GARBAGE_BYTES)
-            _call_glibc("malloc_trim", 0)
+            release_free_memory()
             memory, self._growth = _memory_bytes(), 0
         self._memory = memory
+
+
+def release_free_memory() -> None:
+    """Returns glibc's free pages to the system. Large blocks get pages of their own, so they can't reuse them."""
+    _call_glibc("malloc_trim", 0)
 
 
 def restart_with_malloc() -> None:

@@ -59,7 +59,7 @@ from ..errors import (
     StoreError,
     TooManyRequests,
 )
-from .answers import Check, Submission, nonce_for, parse_value
+from .answers import Check, Submission, closed_error, nonce_for, parse_value
 from .links import Credentials
 
 if TYPE_CHECKING:
@@ -176,18 +176,22 @@ async def submit_review(
         InvalidAnswer: Some items are undecided, but all decisions are required.
     """
     await service.authorize(request, credentials)
+    sent = Submission(
+        value=None, channel=Channel.FORM, comment=comment, responder=responder, idempotency_key=idempotency_key
+    )
+    if (outcome := await service.response(request)) is not None:
+        # Validating the decisions again would put a third copy of them in memory.
+        if not sent.produced(outcome) or (outcome.responder, outcome.comment) != (responder, sent.validate_comment()):
+            raise await closed_error(request, outcome)
+        state = await service.progress.review_state(request.request_id)
+        if outcome.value == state.answer(review_of(request).count):
+            return outcome
+        del outcome, state
     await _state_to_submit(service, request, seen)  # A submission that can't succeed must not delete another's marker.
     async with _submitting(service, request):
         state = await _state_to_submit(service, request, seen)
-        submission = Submission(
-            value=[state.decided.get(number) for number in range(review_of(request).count)],
-            rows=await in_thread(state.answer_rows),
-            channel=Channel.FORM,
-            comment=comment,
-            responder=responder,
-            idempotency_key=idempotency_key,
-        )
-        return await service.answer(request, credentials, submission)
+        value, rows = state.answer(review_of(request).count), await in_thread(state.answer_rows)
+        return await service.answer(request, credentials, replace(sent, value=value, rows=rows))
 
 
 async def _state_to_submit(service: Service, request: Request, seen: int) -> ReviewState:
@@ -526,6 +530,10 @@ class ReviewState:
                 rows.pop(number, None)
             rows.update(batch.rows)
         return rows
+
+    def answer(self, count: int) -> list[JsonValue]:
+        """The decisions on `count` items, with `None` for undecided ones."""
+        return [self.decided.get(number) for number in range(count)]
 
     def answer_rows(self) -> RowOrigins | None:
         """The same as `rows`, but by the path in the list of all decisions."""

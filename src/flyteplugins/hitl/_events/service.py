@@ -347,7 +347,8 @@ class Service:
         now = await self.now(is_required=request.deadline is not None)
         outcome = None
         # For other answers, the write below finds out whether there is an outcome.
-        if request.question.is_validated or request.process is not None or request.is_past_deadline(now):
+        is_costly = request.question.is_validated or request.question.review is not None
+        if is_costly or request.process is not None or request.is_past_deadline(now):
             outcome = await self.settle(request)
         if outcome is not None and not submission.produced(outcome):
             raise await closed_error(request, outcome)
@@ -427,7 +428,7 @@ class Service:
         if review is not None and review.allow_partial:
             state = await self.progress.close(request.request_id, self.clock.now())
             if state.decided:
-                value = [state.decided.get(number) for number in range(review.count)]
+                value = state.answer(review.count)
                 rows = await in_thread(state.answer_rows)
         return await self._close(request, status="timed_out", channel=Channel.TIMER, value=value, rows=rows)
 

@@ -74,8 +74,7 @@ REQUEST_ID = re.compile(r"[a-z2-7]{26}")
 class Frozen(BaseModel):
     """An immutable part of a record. It ignores fields that a later version added."""
 
-    # pydantic's cache of strings is never cleared, so it would keep the heap from shrinking.
-    model_config = ConfigDict(frozen=True, extra="ignore", cache_strings=False)
+    model_config = ConfigDict(frozen=True, extra="ignore")
 
 
 class Record(Frozen):

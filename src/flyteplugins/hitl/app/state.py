@@ -19,6 +19,7 @@ from pydantic import BeforeValidator, WithJsonSchema
 from starlette.requests import ClientDisconnect, HTTPConnection
 
 from .._core.concurrency import Once, Slots, in_thread
+from .._core.memory import release_free_memory
 from .._core.settings import Settings
 from .._events.links import Credentials, derive_key, is_derived_key, proof_key
 from .._events.service import Service
@@ -137,6 +138,7 @@ class Limits:
             async with self.large_answer_queue.acquire():
                 await slot.aclose()
                 async with self.large_answers.acquire(owner):
+                    await in_thread(release_free_memory)  # What the last large answer has left.
                     may_continue.set()
                     await asyncio.Future()
 
