@@ -248,7 +248,7 @@ class Connection(HttpToolsProtocol):
             return
         _warn_of_many_connections()
         # Also requests that no route has admitted yet. Otherwise, a burst of them would leave only uploads to close.
-        closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE)]
+        closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE, READINESS_CHECKS)]
         counts = Counter(each.owner() for each in closable)
 
         def rank(each: Connection) -> tuple[int, float]:
