@@ -6,6 +6,7 @@ import gc
 import html
 import http.client
 import json
+import os
 import re
 import resource
 import select
@@ -272,6 +273,21 @@ def test_connections_that_stay_active_do_not_push_out_a_new_one(tmp_path: Path) 
         time.sleep(0.5)
         assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
         new.sendall(b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+        assert new.recv(12) == b"HTTP/1.1 200"
+
+
+@pytest.mark.skipif(sys.platform != "linux" or os.getuid() != 0, reason="gives sockets to another user")
+def test_another_user_cannot_push_out_a_new_connection(tmp_path: Path) -> None:
+    """Through `ssh -L`, a request arrives a round trip after its connection."""
+    with running_script(tmp_path) as (_, port), ExitStack() as stack:
+        new = stack.enter_context(connected(port))
+        strangers = [stack.enter_context(socket.socket()) for _ in range(70)]  # The app allows 64.
+        for stranger in strangers:
+            os.fchown(stranger.fileno(), 65534, -1)
+            stranger.connect(("127.0.0.1", port))
+
+        assert select.select(strangers, [], [], 10)[0]
+        new.sendall(b"GET /health HTTP/1.1\r\n\r\n")
         assert new.recv(12) == b"HTTP/1.1 200"
 
 

@@ -162,6 +162,10 @@ class BufferingMiddleware:
             while held:
                 await send(held.pop(0))
 
+        async def hold(message: Message) -> None:
+            held.append(message)
+
+        # This must not refer to itself. That cycle would keep each request in memory until the next collection.
         async def buffer(message: Message) -> None:
             nonlocal long_body, length, streamed
             body = message.get("body", b"")
@@ -179,9 +183,7 @@ class BufferingMiddleware:
                 held.append(message)
             elif (long_body := await self._keep(connection, body)) is None:
                 held.clear()
-                await PlainTextResponse(_DISK_FULL, 503, SECURITY_HEADERS | {"Retry-After": "5"})(
-                    scope, receive, buffer
-                )
+                await PlainTextResponse(_DISK_FULL, 503, SECURITY_HEADERS | {"Retry-After": "5"})(scope, receive, hold)
 
         try:
             await self._app(scope, receive, buffer)

@@ -6,6 +6,7 @@ import asyncio
 import gc
 import logging
 import math
+import os
 import secrets
 import signal
 import socket
@@ -17,7 +18,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
-from functools import cache
+from functools import cache, cached_property
 from typing import Any
 
 import uvicorn
@@ -37,6 +38,7 @@ from .._flyte.runs import EndedRuns
 from ..errors import AppUnavailable, HitlError
 from .api import Health
 from .application import HeadersMiddleware, create_app
+from .ports import ESTABLISHED, LOOPBACK, owner_of
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
 from .state import ANYONE, MAX_TOTAL_HEAD_PARTS, READINESS_CHECKS, Proofs, max_connections, running_servers
@@ -208,6 +210,13 @@ class Connection(HttpToolsProtocol):
         # Check the server's address, because a local client can send from any address of the machine.
         return self.server is not None and self.server[0].startswith(("127.", "::1"))
 
+    @cached_property
+    def is_from_this_user(self) -> bool:
+        """Whether Linux says that the client runs on this machine, as the same user as the app."""
+        if sys.platform != "linux" or self.client is None or self.server is None or self.server[0] != LOOPBACK:
+            return False
+        return owner_of(self.client, (LOOPBACK, self.server[1] or 0), ESTABLISHED) == os.getuid()
+
     def has_replied(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle
         return cycle is None or cycle.response_complete
@@ -249,11 +258,12 @@ class Connection(HttpToolsProtocol):
         _warn_of_many_connections()
         # Also requests that no route has admitted yet. Otherwise, a burst of them would leave only uploads to close.
         closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE, READINESS_CHECKS)]
-        counts = Counter(each.owner() for each in closable)
+        # A new connection has no owner yet. So count this user's separately, or another user could push them out.
+        counts = Counter((each.owner(), each.is_from_this_user) for each in closable)
 
         def rank(each: Connection) -> tuple[int, float]:
             # Without an owner, the oldest goes first. Otherwise, anyone could stay active to push out new ones.
-            return -counts[each.owner()], each.active_at if each.owner() else each.made_at
+            return -counts[each.owner(), each.is_from_this_user], each.active_at if each.owner() else each.made_at
 
         min(closable, default=self, key=rank).transport.abort()
 
