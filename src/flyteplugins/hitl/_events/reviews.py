@@ -304,8 +304,8 @@ def _validate_decisions(
     if len(decisions) > count or len(withdrawn) > count:
         reason = f"There are more decisions than the {count:,} items. Send one decision per item."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
-    checked: dict[int, JsonValue] = {}
-    rows: dict[int, RowOrigins] = {}
+    # Not a dict, because a sender could repeat a number that takes thousands of probes to find.
+    latest: list[tuple[JsonValue, RowOrigins] | None] = [None] * count
     budget = PageBudget()
     _check_numbers(request, withdrawn, "withdrawn")
     for items, decision in decisions:
@@ -314,14 +314,16 @@ def _validate_decisions(
             value = parse_value(form, decision)
         except InvalidAnswer as error:
             raise InvalidAnswer(*_errors_for_items(items, error.errors)) from None
-        checked.update(dict.fromkeys(items, value))
         found: RowOrigins = {}
         if isinstance(decision, FormEntries) and isinstance(value, (list, dict)) and not budget.is_spent:
             with suppress(BodyTooLarge):
                 found = form.rows(decision, budget)
             if budget.is_spent and can_split and len(decisions) > 1:
                 raise BodyTooLarge("These decisions have too many fields together. Send fewer at once.")
-        rows.update(dict.fromkeys(items, found))
+        for number in items:
+            latest[number] = value, found
+    checked = {number: each[0] for number, each in enumerate(latest) if each is not None}
+    rows = {number: each[1] for number, each in enumerate(latest) if each is not None}
     rows.update(
         (number, {}) for number in copied
     )  # Only now, because unchecked numbers can be chosen to have the same hash.

@@ -362,8 +362,8 @@ class _Server(uvicorn.Server):
         # The script may have raised its limit for open files.
         self.config.limit_concurrency = max(self.config.limit_concurrency or 0, 2 * max_connections())
         # Another app may have started, which makes this one's share smaller.
-        if (excess := len(self.server_state.connections) - max_connections()) > 0:
-            ours = (each for each in self.server_state.connections if isinstance(each, Connection))
+        ours = [each for each in self.server_state.connections if isinstance(each, Connection) and not each.is_gone()]
+        if (excess := len(ours) - max_connections()) > 0:
             closable = [each for each in ours if each.owner() == ANYONE or (each.is_waiting() and each.owner() is None)]
             for each in sorted(closable, key=lambda each: each.active_at)[:excess]:
                 each.transport.abort()
