@@ -47,25 +47,28 @@ async def test_busy_question_only_pauses_for_others_that_are_not_busy(local_stor
 
 @pytest.mark.anyio
 async def test_requests_with_large_answers_run_two_at_a_time_and_let_small_ones_pass() -> None:
-    limits, done = Limits(), asyncio.Event()
+    limits, done, are_two_running = Limits(), asyncio.Event(), asyncio.Event()
     running: list[str] = []
 
     async def read(owner: str) -> None:
         async with limits.metered(owner, limits.reads):
             await asyncio.gather(reserve_memory(), reserve_memory())
             running.append(owner)
+            if len(running) == 2:
+                are_two_running.set()
             await done.wait()
 
     reading = asyncio.gather(*map(read, "abcdefgh"))
-    await asyncio.sleep(0)
+    await are_two_running.wait()
+    await asyncio.sleep(0.1)  # A third would start by now.
     async with limits.metered("small", limits.reads):
-        assert running == ["a", "b"]
+        assert sorted(running) == ["a", "b"]
     done.set()
     await reading
     await reserve_memory()  # A task that outlives its request must not take a slot.
     await asyncio.sleep(0)
     async with limits.large_answers.acquire(), limits.large_answers.acquire():
-        assert running == list("abcdefgh")
+        assert sorted(running) == list("abcdefgh")
 
 
 @pytest.mark.anyio
