@@ -257,7 +257,7 @@ class Connection(HttpToolsProtocol):
             return
         _warn_of_many_connections()
         # Also requests that no route has admitted yet. Otherwise, a burst of them would leave only uploads to close.
-        closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE, READINESS_CHECKS)]
+        closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE)]
         # A new connection has no owner yet. So count this user's separately, or another user could push them out.
         counts = Counter((each.owner(), each.is_from_this_user) for each in closable)
 
