@@ -184,9 +184,11 @@ async def submit_review(
         if not sent.produced(outcome) or (outcome.responder, outcome.comment) != (responder, sent.validate_comment()):
             raise await closed_error(request, outcome)
         state = await service.progress.review_state(request.request_id)
-        if outcome.value == state.answer(review_of(request).count):
+        # As JSON, because in Python `1 == True`.
+        stored = await in_thread(canonical_json, outcome.value)
+        if stored == await in_thread(canonical_json, state.answer(review_of(request).count)):
             return outcome
-        del outcome, state
+        del outcome, state, stored
     await _state_to_submit(service, request, seen)  # A submission that can't succeed must not delete another's marker.
     async with _submitting(service, request):
         state = await _state_to_submit(service, request, seen)
