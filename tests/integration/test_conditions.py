@@ -298,6 +298,20 @@ def test_a_signal_counts_even_if_flyte_could_not_write_it_to_its_database(task: 
     assert event.wait() is True
 
 
+def test_a_task_that_restarts_while_flytes_database_is_down_finds_its_latest_condition(task: Task) -> None:
+    options: dict[str, Any] = {"timeout_seconds": 30, "on_timeout": False}
+    task.condition(task.ask(**options))
+    task.exit()
+    condition = task.condition(task.ask(**options), 2)
+    task.kill()
+    task.flyte.is_database_down = True
+
+    event = task.ask(**options)
+    condition.signal(True)
+
+    assert event.wait() is True
+
+
 def test_conditions_work_after_a_404_from_a_gateway(task: Task) -> None:
     task.flyte.error = Code.UNIMPLEMENTED
     event = task.ask()

@@ -245,6 +245,7 @@ class RunService:
         conditions: The conditions, by the names of their actions.
         error: If set, every call about conditions fails with it.
         failed_calls: How many calls have failed with this error.
+        is_database_down: Whether `get_action_details` finds nothing, which is how Flyte reports such an outage.
         run_seconds: How long it takes to report on a run.
     """
 
@@ -253,6 +254,7 @@ class RunService:
         self.conditions: dict[str, Condition] = {}
         self.error: Code | None = None
         self.failed_calls = 0
+        self.is_database_down = False
         self.run_seconds = 0.0
 
     async def enqueue(self, request: Any, ctx: object) -> Any:
@@ -280,6 +282,8 @@ class RunService:
 
     async def get_action_details(self, request: Any, ctx: object) -> Any:
         condition = self._find(request)
+        if self.is_database_down:
+            raise ConnectError(Code.NOT_FOUND, "connection refused")
         if not condition.is_in_database:
             condition = Condition(condition.spec)
         status, output = {"phase": f"ACTION_PHASE_{condition.phase}"}, condition.literal

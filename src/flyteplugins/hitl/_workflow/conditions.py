@@ -102,7 +102,9 @@ class Conditions:
     async def _ask(self, link: FormLink) -> None:
         request = link.request
         reasons: Sequence[str] = ()
-        for number in range(1, 1000):  # The name of an action has at most 30 characters.
+        for number in range(
+            await self._latest_number(request), 1000
+        ):  # The name of an action has at most 30 characters.
             action = f"{request.request_id}-{number}"
             async with self._creating:
                 phase = await self._retry(partial(self._find_or_create, action, link, reasons))
@@ -116,6 +118,12 @@ class Conditions:
                 reasons = await self._retry(partial(self._submit, action, link))
                 if not reasons:
                     return
+
+    async def _latest_number(self, request: Request) -> int:
+        """Asks the watch where to continue. While its database is down, Flyte's other calls find no conditions."""
+        await wait_for_event(self._listed, _STALLED_SECONDS)
+        listed = (action.partition("-") for action in (*self._followers, *self._endings))
+        return max((int(number) for owner, _, number in listed if owner == request.request_id), default=1)
 
     async def _find_or_create(self, action: str, link: FormLink, reasons: Sequence[str]) -> Phase | None:
         """Returns the phase of a condition, or `None` if the question doesn't need one anymore."""
