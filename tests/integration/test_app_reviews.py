@@ -433,6 +433,15 @@ def test_a_review_whose_reply_was_lost_gets_a_new_key(site: Site) -> None:
     assert "used-key" not in again.text
 
 
+def test_a_resubmitted_review_is_only_confirmed_if_its_decisions_are_the_answer(site: Site) -> None:
+    for answer, status in ((1, 303), (True, 409)):
+        link = ask(site, 1, dict)
+        save_decisions(site, link, {0: {"a": 1}})
+        body = {"request_id": link.request_id, "token": link.token, "idempotency_key": "used-key"}
+        site.client.post("/submit/json", json=body | {"value": [{"a": answer}]}).raise_for_status()
+        assert submit(site, link, 1, idempotency_key="used-key").status_code == status
+
+
 def test_the_browser_does_not_require_the_fields_of_other_types_in_a_union(site: Site) -> None:
     assert " novalidate" in site.client.get(site.review(["a"], int | list[int]).form_url).text
 

@@ -181,19 +181,25 @@ async def submit_review(
     )
     if (outcome := await service.response(request)) is not None:
         # Validating the decisions again would put a third copy of them in memory.
-        if not sent.produced(outcome) or (outcome.responder, outcome.comment) != (responder, sent.validate_comment()):
-            raise await closed_error(request, outcome)
-        state = await service.progress.review_state(request.request_id)
-        # As JSON, because in Python `1 == True`.
-        stored = await in_thread(canonical_json, outcome.value)
-        if stored == await in_thread(canonical_json, state.answer(review_of(request).count)):
+        is_resend = (
+            sent.produced(outcome)
+            and (outcome.responder, outcome.comment) == (responder, sent.validate_comment())
+            and await _has_saved_decisions(service, request, outcome)
+        )
+        if is_resend:
             return outcome
-        del outcome, state, stored
+        raise await closed_error(request, outcome)
     await _state_to_submit(service, request, seen)  # A submission that can't succeed must not delete another's marker.
     async with _submitting(service, request):
         state = await _state_to_submit(service, request, seen)
         value, rows = state.answer(review_of(request).count), await in_thread(state.answer_rows)
         return await service.answer(request, credentials, replace(sent, value=value, rows=rows))
+
+
+async def _has_saved_decisions(service: Service, request: Request, outcome: Response) -> bool:
+    saved = (await service.progress.review_state(request.request_id)).answer(review_of(request).count)
+    # As JSON, because in Python `1 == True`.
+    return await in_thread(canonical_json, outcome.value) == await in_thread(canonical_json, saved)
 
 
 async def _state_to_submit(service: Service, request: Request, seen: int) -> ReviewState:

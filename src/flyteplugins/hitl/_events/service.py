@@ -508,21 +508,20 @@ class Service:
             listener(outcome)
 
 
-async def successor_of(service: Service, request: Request) -> str | None:
+async def successor_of(service: Service, request: Request, outcome: Response | None) -> str | None:
     """The ID of the last request in the chain that replaced a closed one, or `None`.
 
     The chain ends where a question was sent to other people, because a link gives access to its successor.
     """
     chain = [request.request_id]
-    current = await _direct_successor(service, request)
+    current = await _direct_successor(service, request, outcome)
     while current is not None and current.request_id not in chain and current.recipients == request.recipients:
         chain.append(current.request_id)
-        current = await _direct_successor(service, current)
+        current = await _direct_successor(service, current, await service.response(current))
     return chain[-1] if len(chain) > 1 else None
 
 
-async def _direct_successor(service: Service, request: Request) -> Request | None:
-    response = await service.response(request)
+async def _direct_successor(service: Service, request: Request, response: Response | None) -> Request | None:
     if response is None or not was_abandoned(response):
         return None
     links = await service.links()

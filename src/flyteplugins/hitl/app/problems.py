@@ -138,8 +138,7 @@ class ErrorsMiddleware:
             else:
                 response = await _reply(HttpRequest(scope, receive), error)
                 await response(scope, receive, send)
-            # Jinja leaves the error in a reference cycle, and its frames hold the whole body.
-            error.__traceback__ = error.__context__ = error.__cause__ = None
+            _release_frames(error)
         finally:
             # The server keeps the scope for as long as the connection is open, and a form may be very large.
             scope.get("state", {}).pop("attempt", None)
@@ -150,7 +149,14 @@ async def _reply(http_request: HttpRequest, error: Exception) -> HttpResponse:
         return await answer_error(http_request, error)
     except Exception as another:
         # For example, the error page needs the store, and the store is down.
-        return await answer_error(http_request, another)
+        response = await answer_error(http_request, another)
+        _release_frames(another)
+        return response
+
+
+def _release_frames(error: Exception) -> None:
+    """Jinja leaves an error in a reference cycle, and its frames hold the whole body."""
+    error.__traceback__ = error.__context__ = error.__cause__ = None
 
 
 async def answer_error(http_request: HttpRequest, error: Exception) -> HttpResponse:

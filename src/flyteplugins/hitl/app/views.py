@@ -153,7 +153,7 @@ async def outcome_page(
     changes: tuple[Change, ...] = ()
     # The reader must learn that the answer wasn't accepted, even if the store fails now.
     with contextlib.suppress(StoreError) if error else contextlib.nullcontext():
-        successor_id = await successor_of(state_of(connection).service, request)
+        successor_id = await successor_of(state_of(connection).service, request, response)
         # Access to one question includes the one that replaced it.
         successor = None if successor_id is None else await access_to(connection, successor_id)
         changes = await _changes(connection, request, response)

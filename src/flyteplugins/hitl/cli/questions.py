@@ -421,7 +421,7 @@ async def _read_details(service: Service, request: Request) -> _Details:
         deliveries=await deliveries_of(service.store, request),
         status=status_of(request, outcome, await service.now(), is_unchecked=is_unchecked),
         decided=len((await service.progress.review_state(request.request_id)).decided) if is_review else None,
-        successor=None if outcome is None else await successor_of(service, request),
+        successor=await successor_of(service, request, outcome),
     )
 
 
