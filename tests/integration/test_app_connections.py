@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -336,8 +337,7 @@ def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path
         b"GET /health?" + b"x&" * 1_000 + b" HTTP/1.1\r\n\r\n",
         b"GET /static" + b"/" * 1_000 + b"static/app.js HTTP/1.1\r\n\r\n",
         b"GET /health?" + b"%" * 5_000 + b" HTTP/1.1\r\n\r\n",
-        b"GET /health HTTP/1.1\r\nCookie: x=" + b"\\" * 5_000 + b"\r\n\r\n",
-        b"GET /health HTTP/1.1\r\nCookie: x=" + b"\\a" * 1_000 + b"a" * 50_000 + b"\r\n\r\n",
+        b"GET /health HTTP/1.1\r\nContent-Type: a/b; x=" + b"\\" * 5_000 + b"\r\n\r\n",
         b"GET /health HTTP/1.1\r\nConnection: " + b"," * 5_000 + b"\r\n\r\n",
     ],
     ids=[
@@ -350,8 +350,7 @@ def test_silent_client_is_disconnected(monkeypatch: pytest.MonkeyPatch, tmp_path
         "many parameters",
         "many slashes",
         "many escapes in the address",
-        "many escapes in a cookie",
-        "escapes in a long cookie",
+        "many escapes in a header",
         "many connection options",
     ],
 )
@@ -386,6 +385,17 @@ def test_an_upload_that_offers_an_upgrade_is_not_stored_empty(app: LocalApp) -> 
 
 def test_a_planted_compression_dictionary_does_not_lock_a_browser_out(app: LocalApp) -> None:
     assert httpx.get(app.link(app.ask()).url, headers={"Dictionary-ID": f'"{";" * 1000}"'}).status_code == 200
+
+
+def test_escapes_in_a_cookie_are_not_decoded(app: LocalApp, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Before Python 3.12.6, that takes quadratic time."""
+    unquote = Mock(side_effect=str)
+    monkeypatch.setattr("http.cookies._unquote", unquote)
+    for count in (1_000, 20_000):
+        cookie = 'x="' + "\\0" * count + '"'
+        assert httpx.get(app.link(app.ask()).url, headers={"Cookie": cookie}).status_code == 200
+    assert unquote.called
+    assert not any("\\" in call.args[0] for call in unquote.call_args_list)
 
 
 def test_a_connection_is_not_reused_if_a_proxy_may_hold_back_a_body(app: LocalApp) -> None:

@@ -58,7 +58,7 @@ _MAX_HEAD_BYTES = 64 * 1024
 _MAX_ADDRESS_BYTES = 8 * 1024  # As in nginx. A waiting request keeps several decoded copies.
 _MAX_HEAD_PARTS = 500  # Headers, cookies, path segments and query parameters. Each takes 200 bytes or more.
 _USUAL_HEAD_PARTS = 64
-_ESCAPES_PER_PART = 4  # Escaped characters in addresses and cookies count too, because they are slow to decode.
+_ESCAPES_PER_PART = 4  # Escaped characters in addresses and headers count too, because they are slow to decode.
 
 _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. asyncio would read 256 KiB.
 
@@ -137,6 +137,8 @@ class Connection(HttpToolsProtocol):
             raise ValueError("the address is too long")
 
     def on_header(self, name: bytes, value: bytes) -> None:
+        if name.lower() == b"cookie":  # Ours has no escapes, and they are slow before Python 3.12.6 (CVE-2024-7592).
+            value = value.replace(b"\\", b"_")
         self._count(len(name) + len(value), _parts_of_header(name.lower(), value))
         # Not trailers. A proxy may pass them on, although it removes a client's own identity header.
         cycle: RequestResponseCycle | None = self.cycle
@@ -272,11 +274,8 @@ def _parts_of_header(name: bytes, value: bytes) -> float:
     """What a header counts as, by how much work it is to parse."""
     if name == b"dictionary-id":  # Another program on this port can make a browser send any, and it's never parsed.
         return 1
-    escapes = value.count(b"\\")
-    if name == b"cookie":  # Before Python 3.12.6, each escape scans the whole cookie (CVE-2024-7592).
-        escapes *= 1 + len(value) // 4096
     commas = value.count(b",") if name == b"connection" else 0
-    return 1 + value.count(b";") + commas + escapes / _ESCAPES_PER_PART
+    return 1 + value.count(b";") + commas + value.count(b"\\") / _ESCAPES_PER_PART
 
 
 @cache
@@ -334,6 +333,13 @@ class _Server(uvicorn.Server):
         for listener in sockets or ():
             listener.listen(socket.SOMAXCONN)  # asyncio has also made `backlog` the length of the kernel's queue.
         self._loading = asyncio.create_task(in_thread(load_templates))
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        await super().shutdown(sockets)
+        # Otherwise, connections with an unread reply would keep the port after the app has stopped.
+        for connection in tuple(self.server_state.connections):
+            connection.transport.abort()
+        await asyncio.sleep(0)
 
     def _limit_held_parts(self) -> None:
         """Closes waiting connections if they have too many headers, which clients could use to fragment the heap.
