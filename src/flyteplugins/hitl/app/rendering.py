@@ -9,6 +9,7 @@ import re
 import secrets
 import time
 import unicodedata
+import weakref
 from bisect import bisect_left
 from contextvars import ContextVar
 from datetime import datetime
@@ -63,6 +64,7 @@ def markup(connection: HTTPConnection, template: str, base: str | None = None, *
         base: The relative path to the app's root, if the HTML goes into a page at another address.
     """
     _characters.set(0)
+    connection = weakref.proxy(connection)  # Jinja leaves the functions below in a reference cycle.
     html = _environment.get_template(template).render(
         base=base_of(connection) if base is None else base,
         static_version=_static_version(connection),
