@@ -299,14 +299,16 @@ def test_a_signal_counts_even_if_flyte_could_not_write_it_to_its_database(task: 
 
 
 def test_a_task_that_restarts_while_flytes_database_is_down_finds_its_latest_condition(task: Task) -> None:
-    options: dict[str, Any] = {"timeout_seconds": 30, "on_timeout": False}
+    options: dict[str, Any] = {"timeout_seconds": 50, "on_timeout": False}
     task.condition(task.ask(**options))
     task.exit()
     condition = task.condition(task.ask(**options), 2)
     task.kill()
-    task.flyte.is_database_down = True
+    task.flyte.is_database_down, task.flyte.error = True, Code.UNAVAILABLE
 
     event = task.ask(**options)
+    time.sleep(6)
+    task.flyte.error = None
     condition.signal(True)
 
     assert event.wait() is True

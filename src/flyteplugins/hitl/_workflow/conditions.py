@@ -121,7 +121,7 @@ class Conditions:
 
     async def _latest_number(self, request: Request) -> int:
         """Asks the watch where to continue. While its database is down, Flyte's other calls find no conditions."""
-        await wait_for_event(self._listed, _STALLED_SECONDS)
+        await self._listed.wait()
         listed = (action.partition("-") for action in (*self._followers, *self._endings))
         return max((int(number) for owner, _, number in listed if owner == request.request_id), default=1)
 
@@ -195,6 +195,8 @@ class Conditions:
             except Exception as error:
                 if failures:  # Proxies end idle streams, so one failure is normal.
                     self._warn(error)
+                if _is_refusal(error, may_be_restarting=False):
+                    self._listed.set()  # This backend may never list conditions.
             failures += 1
             await asyncio.sleep(backoff(failures, _LONGEST_PAUSE))
             if not self._work:
