@@ -180,6 +180,14 @@ def test_a_client_cannot_grow_the_kernels_receive_buffer(app: LocalApp) -> None:
         assert 0 < kernel_queues(app.port)[1] <= 256 * 1024
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="Linux doubles the limit")
+def test_the_receive_buffer_is_limited_before_a_connection_is_accepted(app: LocalApp) -> None:
+    sockets = (each for each in gc.get_objects() if type(each) is socket.socket and each.fileno() >= 0)
+    listeners = (each for each in sockets if each.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+    [listener] = (each for each in listeners if each.getsockname() == ("127.0.0.1", app.port))
+    assert listener.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) == 256 * 1024
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
 @pytest.mark.parametrize("drops_packets", [False, True])
 def test_the_kernel_discards_unread_replies_of_closed_connections(app: LocalApp, drops_packets: bool) -> None:
@@ -278,10 +286,14 @@ def test_connections_that_stay_active_do_not_push_out_a_new_one(tmp_path: Path) 
 
 
 @pytest.mark.skipif(sys.platform != "linux" or os.getuid() != 0, reason="gives sockets to another user")
-def test_another_user_cannot_push_out_a_new_connection(tmp_path: Path) -> None:
+@pytest.mark.parametrize("user", [0, 1234], ids=["of the app's user", "of a colleague"])
+def test_another_user_cannot_push_out_a_new_connection(tmp_path: Path, user: int) -> None:
     """Through `ssh -L`, a request arrives a round trip after its connection."""
     with running_script(tmp_path) as (_, port), ExitStack() as stack:
-        new = stack.enter_context(connected(port))
+        new = stack.enter_context(socket.socket())
+        new.settimeout(20)
+        os.fchown(new.fileno(), user, -1)
+        new.connect(("127.0.0.1", port))
         strangers = [stack.enter_context(socket.socket()) for _ in range(70)]  # The app allows 64.
         for stranger in strangers:
             os.fchown(stranger.fileno(), 65534, -1)

@@ -21,6 +21,7 @@ from . import port_keeper
 LOOPBACK = "127.0.0.1"
 
 _TRIES = 25
+_UNREAD_BYTES = 128 * 1024  # Linux doubles this.
 _RANDOM_PORTS = range(32_768, 65_536)  # Services usually have lower ones.
 
 _IPV6_HOST = "::" if sys.platform == "linux" else "::1"
@@ -257,6 +258,9 @@ def bind(host: str, port: int) -> socket.socket:
     listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        # Kernel buffers count toward the process's memory limit. Connections inherit this limit from the listener.
+        # If it were set later, a client could grow its buffer to many megabytes before the app accepts it.
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UNREAD_BYTES)
         listener.bind((host, port))
         listener.listen(socket.SOMAXCONN)
     except OSError:

@@ -62,9 +62,7 @@ _ESCAPES_PER_PART = 4  # Escaped characters in addresses and headers count too, 
 
 _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. asyncio would read 256 KiB.
 
-# The kernel's buffers count toward the process's memory limit.
-_UNSENT_BYTES = 128 * 1024
-_UNREAD_BYTES = 128 * 1024  # Linux doubles this. Without a limit, a client can grow the buffer to many megabytes.
+_UNSENT_BYTES = 128 * 1024  # The kernel's buffers count toward the process's memory limit.
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
@@ -95,7 +93,6 @@ class Connection(HttpToolsProtocol):
         transport.max_size = _READ_BYTES  # type: ignore[attr-defined]
         connection = transport.get_extra_info("socket")
         with suppress(AttributeError, OSError):  # Not all systems have `TCP_NOTSENT_LOWAT`.
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UNREAD_BYTES)
             if self._is_local():  # This also limits data in flight, which would slow down distant clients.
                 connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _UNSENT_BYTES)
             # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
@@ -213,11 +210,15 @@ class Connection(HttpToolsProtocol):
         return self.server is not None and self.server[0].startswith(("127.", "::1"))
 
     @cached_property
-    def is_from_this_user(self) -> bool:
-        """Whether Linux says that the client runs on this machine, as the same user as the app."""
+    def user(self) -> int | None:
+        """The user who runs the client, if it's on this machine and Linux says who it is."""
         if sys.platform != "linux" or self.client is None or self.server is None or self.server[0] != LOOPBACK:
-            return False
-        return owner_of(self.client, (LOOPBACK, self.server[1] or 0), ESTABLISHED) == os.getuid()
+            return None
+        return owner_of(self.client, (LOOPBACK, self.server[1] or 0), ESTABLISHED)
+
+    @cached_property
+    def is_from_this_user(self) -> bool:
+        return self.user is not None and self.user == os.getuid()
 
     def has_replied(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle
@@ -262,10 +263,12 @@ class Connection(HttpToolsProtocol):
         closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE)]
         # A new connection has no owner yet. So count this user's separately, or another user could push them out.
         counts = Counter((each.owner(), each.is_from_this_user) for each in closable)
+        by_user = Counter((each.owner(), each.user) for each in closable)  # Second, because one person may have many.
 
-        def rank(each: Connection) -> tuple[int, float]:
+        def rank(each: Connection) -> tuple[int, int, float]:
             # Without an owner, the oldest goes first. Otherwise, anyone could stay active to push out new ones.
-            return -counts[each.owner(), each.is_from_this_user], each.active_at if each.owner() else each.made_at
+            since = each.active_at if each.owner() else each.made_at
+            return -counts[each.owner(), each.is_from_this_user], -by_user[each.owner(), each.user], since
 
         min(closable, default=self, key=rank).transport.abort()
 
