@@ -235,6 +235,26 @@ def test_the_app_uses_the_system_allocator(site: Site) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_a_resubmitted_review_is_only_in_memory_once(tmp_path: Path) -> None:
+    """These decisions parse to about 45 MB."""
+    nested: dict[str, object] = {}
+    for _ in range(30):
+        nested = {"a": nested}
+    with running_site(str(tmp_path / "store"), tmp_path) as site:
+        link, before = site.review(range(1_000), dict, validate=bool), memory_of(site)
+        access = {"request_id": link.request_id, "token": link.token}
+        decisions = [{"items": [*range(1_000)], "value": dict.fromkeys("abcdefgh", nested)}]
+        site.client.post("/review/progress", json={**access, "decisions": decisions}, timeout=60).raise_for_status()
+        form = {**access, "seen": "1", "idempotency_key": "key"}
+        assert site.client.post("/review/submit", data=form, timeout=60).status_code == 303
+        for comment, status in (("", 303), ("Changed", 422)):
+            assert (
+                site.client.post("/review/submit", data=form | {"comment": comment}, timeout=60).status_code == status
+            )
+        assert memory_of(site) - before < 100 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_saved_decisions_do_not_fragment_the_memory(site: Site) -> None:
     """Python keeps small objects in pools of 16 KiB, one size per pool. Each request leaves one text in many pools."""
     link = site.review(range(1000), list[str])

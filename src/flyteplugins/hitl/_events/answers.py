@@ -8,7 +8,7 @@ import hashlib
 import inspect
 import itertools
 import threading
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -205,8 +205,16 @@ def is_resend(question: Question, first: Response, again: Response) -> bool:
 
 def _comparison_key(question: Question, response: Response) -> bytes:
     value = Form(question.answer_schema).mask_secrets(response.value)
-    # As JSON, because in Python `1 == True == 1.0`.
-    return canonical_json([response.nonce, response.responder, response.channel, response.comment, value])
+    sender = [response.nonce, response.responder, response.channel, response.comment]
+    return digest_of(itertools.chain([sender], value) if isinstance(value, list) else [[*sender, value]])
+
+
+def digest_of(values: Iterable[object]) -> bytes:
+    """Hashes values as JSON, because in Python `1 == True == 1.0`. One at a time, to save memory."""
+    digest = hashlib.sha256()
+    for value in values:
+        digest.update(canonical_json([value]))
+    return digest.digest()
 
 
 def parse_value(form: Form, value: object) -> JsonValue:
@@ -301,12 +309,13 @@ class PendingAnswers:
         self._verdicts = AppendOnlyLog(store, Verdict, path_by_origin("verdicts", request_id))
         self._heartbeat_path = f"{path_by_origin('checking', request_id)}.json"
 
-    async def add(self, response: Response, *, is_in_time: bool) -> Check | None:
+    async def add(self, response: Response, *, is_in_time: bool, is_stored: bool = False) -> Check | None:
         """Stores an answer for validation, or finds it if it was sent before.
 
         Args:
             response: The outcome if the answer is accepted. Its nonce tells whether it was sent before.
             is_in_time: Whether a new answer is still accepted.
+            is_stored: Whether the response comes from `stored_answer`, so it doesn't have to be read again.
 
         Returns:
             The answer's validation, or `None` if it came too late.
@@ -323,7 +332,8 @@ class PendingAnswers:
         earlier = [number for number, entry in zip(recent, entries, strict=True) if entry.nonce == response.nonce]
         is_closed = bool(entries) and entries[-1].response is None
         if earlier:
-            answer, check = await self._store_answer(response), await self.check(earlier[0])
+            answer = response if is_stored else await self._store_answer(response)
+            check = await self.check(earlier[0])
             return None if check is None else replace(check, response=answer)
         if is_closed or not is_in_time:
             return None
@@ -333,10 +343,14 @@ class PendingAnswers:
                 if not _throttled_answers.acquire(blocking=False):
                     raise _too_many_answers()
                 turn.callback(_throttled_answers.release)
-            return await self._append(await self._store_answer(response), length)
+            return await self._append(response if is_stored else await self._store_answer(response), length)
+
+    async def stored_answer(self, sent: Submission) -> Response | None:
+        """The answer that was stored with the same idempotency key, if there is one."""
+        return await self._store.read(self._answer_path(sent.nonce(self._request.request_id)), Response)
 
     async def _store_answer(self, response: Response) -> Response:
-        answer, _ = await self._store.create(self._answer_path(response), response)
+        answer, _ = await self._store.create(self._answer_path(response.nonce), response)
         if not await in_thread(is_resend, self._request.question, answer, response):
             raise reused_key_error()
         return answer
@@ -360,10 +374,9 @@ class PendingAnswers:
 
     async def answer(self, check: Check) -> Response:
         """Reads an answer with its value."""
-        path = self._answer_path(check.response)
-        for (
-            pause
-        ) in RETRY_PAUSES:  # It was written before its entry, so a server that doesn't have it may be restarting.
+        path = self._answer_path(check.response.nonce)
+        # It was written before its entry, so a server that doesn't have it may be restarting.
+        for pause in RETRY_PAUSES:
             if (answer := await self._store.read_expected(path, Response)) is not None:
                 return answer
             await asyncio.sleep(pause)
@@ -455,8 +468,8 @@ class PendingAnswers:
             and self._clock.now() - heartbeat.seen_at < _HEARTBEAT_TTL
         )
 
-    def _answer_path(self, response: Response) -> str:
-        return f"{self._folder}/{response.nonce}.json"
+    def _answer_path(self, nonce: str) -> str:
+        return f"{self._folder}/{nonce}.json"
 
 
 # The author's function

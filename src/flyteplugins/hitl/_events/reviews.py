@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import pickle
 import threading
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
@@ -10,9 +11,9 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
-from itertools import accumulate, islice, pairwise
+from itertools import accumulate, chain, islice, pairwise
 from operator import attrgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from pydantic import JsonValue
 from pydantic_core import to_json
@@ -59,7 +60,7 @@ from ..errors import (
     StoreError,
     TooManyRequests,
 )
-from .answers import Check, Submission, closed_error, nonce_for, parse_value
+from .answers import Check, Submission, closed_error, digest_of, nonce_for, parse_value, reused_key_error
 from .links import Credentials
 
 if TYPE_CHECKING:
@@ -179,27 +180,30 @@ async def submit_review(
     sent = Submission(
         value=None, channel=Channel.FORM, comment=comment, responder=responder, idempotency_key=idempotency_key
     )
-    if (outcome := await service.response(request)) is not None:
-        # Validating the decisions again would put a third copy of them in memory.
-        is_resend = (
-            sent.produced(outcome)
-            and (outcome.responder, outcome.comment) == (responder, sent.validate_comment())
-            and await _has_saved_decisions(service, request, outcome)
-        )
-        if is_resend:
+    # The decisions may parse to 110 MB, so never parse them while an earlier answer is in memory.
+    state = await service.progress.review_state(request.request_id)
+    if (outcome := await service.settle(request)) is not None:
+        if await _is_resend(request, state, sent, outcome):
             return outcome
         raise await closed_error(request, outcome)
     await _state_to_submit(service, request, seen)  # A submission that can't succeed must not delete another's marker.
     async with _submitting(service, request):
         state = await _state_to_submit(service, request, seen)
-        value, rows = state.answer(review_of(request).count), await in_thread(state.answer_rows)
+        if request.question.is_validated and (earlier := await service.pending_answers(request).stored_answer(sent)):
+            if await _is_resend(request, state, sent, earlier):
+                now = await service.now(is_required=request.deadline is not None)
+                return await service.queue_for_validation(request, earlier, now, is_stored=True)
+            raise reused_key_error()
+        value, rows = await in_thread(state.answer, review_of(request).count), await in_thread(state.answer_rows)
         return await service.answer(request, credentials, replace(sent, value=value, rows=rows))
 
 
-async def _has_saved_decisions(service: Service, request: Request, outcome: Response) -> bool:
-    saved = (await service.progress.review_state(request.request_id)).answer(review_of(request).count)
-    # As JSON, because in Python `1 == True`.
-    return await in_thread(canonical_json, outcome.value) == await in_thread(canonical_json, saved)
+async def _is_resend(request: Request, state: ReviewState, sent: Submission, first: Response) -> bool:
+    """Whether an answer has the key, sender and comment of a submission, and the saved decisions as its value."""
+    if not sent.produced(first) or (first.responder, first.comment) != (sent.responder, sent.validate_comment()):
+        return False
+    stored = await in_thread(digest_of, cast("list[JsonValue]", first.value))
+    return stored == await in_thread(digest_of, map(state.decided.get, range(review_of(request).count)))
 
 
 async def _state_to_submit(service: Service, request: Request, seen: int) -> ReviewState:
@@ -291,7 +295,8 @@ def can_be_saved(decisions: Iterable[object], count: int) -> bool:
 
 def _within_limits(state: ReviewState, batch: Batch, item_count: int) -> Batch:
     """Rejects a batch that is too large. If only its rows are, it goes without them, like an answer in JSON."""
-    if not can_be_saved(state.decided_after(batch).values(), item_count):
+    kept = state.decided.updated({}, withdrawn=(*batch.withdrawn, *batch.decided))
+    if not can_be_saved(chain(kept.values(), batch.decided.values()), item_count):
         reason = f"All decisions together are too long. {DECISION_LIMITS} Shorten some of them."
         raise InvalidAnswer(FieldError(field="decisions", reason=reason))
     sizes = accumulate(len(to_json(rows)) for rows in state.rows_after(batch).values())
@@ -331,11 +336,9 @@ def _validate_decisions(
         for number in items:
             latest[number] = value, found
     checked = {number: each[0] for number, each in enumerate(latest) if each is not None}
-    rows = {number: each[1] for number, each in enumerate(latest) if each is not None}
-    rows.update(
-        (number, {}) for number in copied
-    )  # Only now, because unchecked numbers can be chosen to have the same hash.
-    return checked, {number: found for number, found in rows.items() if found}
+    for number in copied:
+        latest[number] = None
+    return checked, {number: each[1] for number, each in enumerate(latest) if each is not None and each[1]}
 
 
 def _errors_for_items(items: Iterable[int], errors: Sequence[FieldError]) -> list[FieldError]:
@@ -456,7 +459,34 @@ _VERSION_BYTES = 10  # A version takes as much memory as this many bytes of deci
 _CLOSING_NONCE = "deadline"
 
 _CACHED_LOGS = 32
-_CACHED_BYTES = 2 * 1024 * 1024  # As JSON, and in addition to the latest log. Parsed, they take up to 60 MB.
+_CACHED_BYTES = 2 * 1024 * 1024  # As JSON, and in addition to the latest log.
+
+
+class Decisions(Mapping[int, JsonValue]):
+    """The decisions on a review's items. They stay pickled until needed, because 8 MB of JSON may parse to 110 MB."""
+
+    def __init__(self, pickled: Mapping[int, bytes] | None = None) -> None:
+        self._pickled = pickled or {}
+
+    def __getitem__(self, number: int) -> JsonValue:
+        value: JsonValue = pickle.loads(self._pickled[number])  # noqa: S301
+        return value
+
+    def __contains__(self, number: object) -> bool:
+        return number in self._pickled
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._pickled)
+
+    def __len__(self) -> int:
+        return len(self._pickled)
+
+    def updated(self, decided: Mapping[int, JsonValue], withdrawn: Iterable[int] = ()) -> Decisions:
+        pickled = dict(self._pickled)
+        for number in withdrawn:
+            pickled.pop(number, None)
+        pickled.update((number, pickle.dumps(value)) for number, value in decided.items())
+        return Decisions(pickled)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -475,7 +505,7 @@ class ReviewState:
     """
 
     number: int = 0
-    decided: Mapping[int, JsonValue] = field(default_factory=dict)
+    decided: Decisions = field(default_factory=Decisions)
     rows: Mapping[int, RowOrigins] = field(default_factory=dict)
     nonces: tuple[str, ...] = ()
     versions: Versions = field(default_factory=dict)
@@ -489,7 +519,7 @@ class ReviewState:
     def from_snapshot(cls, snapshot: Snapshot) -> ReviewState:
         return cls(
             number=snapshot.number,
-            decided=snapshot.decided,
+            decided=Decisions().updated(snapshot.decided),
             rows=snapshot.rows,
             nonces=snapshot.nonces,
             versions=snapshot.versions,
@@ -525,14 +555,6 @@ class ReviewState:
         rest["withdrawn"] = tuple(number for number in batch.withdrawn if number not in outdated)
         return batch.model_copy(update=rest)
 
-    def decided_after(self, *batches: Batch) -> dict[int, JsonValue]:
-        decided = dict(self.decided)
-        for batch in batches:
-            for number in batch.withdrawn:
-                decided.pop(number, None)
-            decided.update(batch.decided)
-        return decided
-
     def rows_after(self, *batches: Batch) -> dict[int, RowOrigins]:
         rows = dict(self.rows)
         for batch in batches:
@@ -551,9 +573,10 @@ class ReviewState:
         return {f"{ROOT}.{number}{path.removeprefix(ROOT)}": rows for number, path, rows in paths} or None
 
     def after(self, *batches: Batch) -> ReviewState:
-        """Adds stored batches. Use `decided_after` for unchecked ones, which may be too large to serialize."""
-        versions, device, before = dict(self.versions), self.last_device, self.before_last_device
+        """Adds stored batches. Unchecked ones may be too large to serialize."""
+        decided, versions, device, before = self.decided, dict(self.versions), self.last_device, self.before_last_device
         for count, batch in enumerate(batches, self.number):
+            decided = decided.updated(batch.decided, batch.withdrawn)
             if batch.device != device:
                 device, before = batch.device, count
             for number, new in batch.versions.items():
@@ -562,7 +585,7 @@ class ReviewState:
         return replace(
             self,
             number=self.number + len(batches),
-            decided=self.decided_after(*batches),
+            decided=decided,
             rows=self.rows_after(*batches),
             nonces=(*self.nonces, *(batch.nonce for batch in batches))[-MAX_NONCES:],
             versions=versions,
@@ -623,7 +646,7 @@ class Progress:
         while await self._store.read_expected(_batch_path(source_id, state.number), Batch):
             state = await self.review_state(source_id)
         if state.decided or state.versions:
-            decided, rows = dict(state.decided), dict(state.rows)
+            decided, rows = await in_thread(lambda: dict(state.decided)), dict(state.rows)
             batch = Batch(nonce=new_nonce(), decided=decided, rows=rows, versions=state.versions, made_at=now)
             await self._store.create(_batch_path(request_id, 0), batch)
 
@@ -658,7 +681,7 @@ class Progress:
             snapshot = Snapshot.model_construct(
                 nonce=new_nonce(),
                 number=state.number,
-                decided=dict(state.decided),
+                decided=await in_thread(dict, state.decided),
                 rows=dict(state.rows),
                 nonces=state.nonces,
                 versions=state.versions,

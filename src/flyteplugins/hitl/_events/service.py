@@ -361,7 +361,7 @@ class Service:
                 raise await closed_error(request, outcome) from None
             raise
         if outcome is None and request.question.is_validated:
-            return await self._queue_for_validation(request, response)
+            return await self.queue_for_validation(request, response, now)
         if outcome is None:
             outcome = await self._decide(request, response)
         if outcome is not response and not await in_thread(is_resend, request.question, outcome, response):
@@ -381,10 +381,12 @@ class Service:
             update={"value": await in_thread(Form(question.answer_schema).transform, value, seal)}
         )
 
-    async def _queue_for_validation(self, request: Request, response: Response) -> Check:
-        """Stores an answer for the workflow to validate."""
-        is_in_time = not request.is_past_deadline(response.responded_at)
-        check = await self.pending_answers(request).add(response, is_in_time=is_in_time)
+    async def queue_for_validation(
+        self, request: Request, response: Response, sent_at: datetime, *, is_stored: bool = False
+    ) -> Check:
+        """Stores an answer for the workflow to validate. See `PendingAnswers.add`."""
+        is_in_time = not request.is_past_deadline(sent_at)
+        check = await self.pending_answers(request).add(response, is_in_time=is_in_time, is_stored=is_stored)
         if check is None:
             outcome = await self.settle(request)
             raise deadline_error() if outcome is None else await closed_error(request, outcome)
@@ -428,7 +430,7 @@ class Service:
         if review is not None and review.allow_partial:
             state = await self.progress.close(request.request_id, self.clock.now())
             if state.decided:
-                value = state.answer(review.count)
+                value = await in_thread(state.answer, review.count)
                 rows = await in_thread(state.answer_rows)
         return await self._close(request, status="timed_out", channel=Channel.TIMER, value=value, rows=rows)
 

@@ -138,7 +138,6 @@ class ErrorsMiddleware:
             else:
                 response = await _reply(HttpRequest(scope, receive), error)
                 await response(scope, receive, send)
-            _release_frames(error)
         finally:
             # The server keeps the scope for as long as the connection is open, and a form may be very large.
             scope.get("state", {}).pop("attempt", None)
@@ -149,13 +148,11 @@ async def _reply(http_request: HttpRequest, error: Exception) -> HttpResponse:
         return await answer_error(http_request, error)
     except Exception as another:
         # For example, the error page needs the store, and the store is down.
-        response = await answer_error(http_request, another)
-        _release_frames(another)
-        return response
+        return await answer_error(http_request, another)
 
 
-def _release_frames(error: Exception) -> None:
-    """Jinja leaves an error in a reference cycle, and its frames hold the whole body."""
+def release_frames(error: Exception) -> None:
+    """Frees the local variables that an error holds, such as an answer. Call it before rendering, which takes more."""
     error.__traceback__ = error.__context__ = error.__cause__ = None
 
 
@@ -164,6 +161,7 @@ async def answer_error(http_request: HttpRequest, error: Exception) -> HttpRespo
     known, headers = _as_hitl_error(error)
     if known.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         _log(http_request.scope, error)
+    release_frames(error)
     if wants_json(http_request):
         response = HttpResponse(to_json(_problem(known)), known.status, media_type=_MEDIA_TYPE)
     else:

@@ -38,7 +38,7 @@ from .._text import reveal_misleading, truncate
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
 from .inbox import inbox_query
-from .problems import body_schema, wants_json
+from .problems import body_schema, release_frames, wants_json
 from .rendering import markup, rounded
 from .state import RequestByToken, responder_of, state_of, turn
 from .views import access_to, confirmation, problem_views, render_question
@@ -206,6 +206,7 @@ async def decide(http_request: HttpRequest) -> HttpResponse:
     except InvalidAnswer as error:
         if wants_json(http_request):
             raise
+        release_frames(error)
         errors = [replace(each, field=each.field.removeprefix(f"{number}.")) for each in error.errors]
         return await review_page(http_request, request, item=body.item, typed=body, errors=errors, status=422)
     following = number
@@ -239,6 +240,7 @@ async def submit(http_request: HttpRequest) -> HttpResponse:
     except (InvalidAnswer, ReviewMoved) as error:
         if wants_json(http_request):
             raise
+        release_frames(error)
         reasons = [each.reason for each in error.errors] if isinstance(error, InvalidAnswer) else [error.detail]
         notice = " ".join(reasons[:5])
         body = body.model_copy(update={"idempotency_key": None})  # An answer whose reply was lost may have used it.
@@ -509,4 +511,4 @@ def _summarize(request: Request, decided: Mapping[int, JsonValue]) -> dict[int, 
     def short(value: JsonValue) -> str:
         return form.fill(value).one(ROOT) or "" if has_buttons else _short_text(form, value)
 
-    return {number: short(value) for number, value in sorted(decided.items())}
+    return {number: short(decided[number]) for number in sorted(decided)}
