@@ -70,6 +70,7 @@ class Conditions:
         self._watching: asyncio.Task[None] | None = None
         self._followers: dict[str, asyncio.Task[Phase | None]] = {}
         self._endings: defaultdict[str, asyncio.Future[Condition]] = defaultdict(asyncio.Future)
+        self._latest_numbers: dict[str, int] = {}  # Of the conditions that the watch has seen, by request ID.
         self._creating = asyncio.Lock()
         self._listed = asyncio.Event()
         self._exiting = asyncio.Event()
@@ -102,9 +103,9 @@ class Conditions:
     async def _ask(self, link: FormLink) -> None:
         request = link.request
         reasons: Sequence[str] = ()
-        for number in range(
-            await self._latest_number(request), 1000
-        ):  # The name of an action has at most 30 characters.
+        await self._retry(partial(self._wait_for_list, request))
+        latest = self._latest_numbers.get(request.request_id, 1)
+        for number in range(latest, 1000):  # The name of an action has at most 30 characters.
             action = f"{request.request_id}-{number}"
             async with self._creating:
                 phase = await self._retry(partial(self._find_or_create, action, link, reasons))
@@ -119,11 +120,11 @@ class Conditions:
                 if not reasons:
                     return
 
-    async def _latest_number(self, request: Request) -> int:
-        """Asks the watch where to continue. While its database is down, Flyte's other calls find no conditions."""
-        await self._listed.wait()
-        listed = (action.partition("-") for action in (*self._followers, *self._endings))
-        return max((int(number) for owner, _, number in listed if owner == request.request_id), default=1)
+    async def _wait_for_list(self, request: Request) -> None:
+        """Waits for the watch to list earlier conditions. Other calls find nothing while Flyte's database is down."""
+        while not await wait_for_event(self._listed, _LONGEST_PAUSE):
+            if await self._service.response(request):
+                return
 
     async def _find_or_create(self, action: str, link: FormLink, reasons: Sequence[str]) -> Phase | None:
         """Returns the phase of a condition, or `None` if the question doesn't need one anymore."""
@@ -195,8 +196,9 @@ class Conditions:
             except Exception as error:
                 if failures:  # Proxies end idle streams, so one failure is normal.
                     self._warn(error)
-                if _is_refusal(error, may_be_restarting=False):
-                    self._listed.set()  # This backend may never list conditions.
+            else:
+                if not self._listed.is_set():  # A proxy may hold back the whole stream.
+                    self._warn(TimeoutError())
             failures += 1
             await asyncio.sleep(backoff(failures, _LONGEST_PAUSE))
             if not self._work:
@@ -206,6 +208,8 @@ class Conditions:
     def _on_update(self, action: str, condition: Condition) -> None:
         if not _ACTION.fullmatch(action):
             return
+        request_id, _, number = action.partition("-")
+        self._latest_numbers[request_id] = max(int(number), self._latest_numbers.get(request_id, 1))
         if condition.phase == "open":
             self._follower(action)
         elif not self._endings[action].done():
