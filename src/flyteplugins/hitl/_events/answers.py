@@ -205,8 +205,8 @@ def is_resend(question: Question, first: Response, again: Response) -> bool:
 
 def _comparison_key(question: Question, response: Response) -> bytes:
     value = Form(question.answer_schema).mask_secrets(response.value)
-    sender = [response.nonce, response.responder, response.channel, response.comment]
-    return digest_of(itertools.chain([sender], value) if isinstance(value, list) else [[*sender, value]])
+    parts = value if isinstance(value, list) else [value]
+    return digest_of([response.nonce, response.responder, response.channel, response.comment, parts is value, *parts])
 
 
 def digest_of(values: Iterable[object]) -> bytes:

@@ -180,7 +180,7 @@ async def submit_review(
     sent = Submission(
         value=None, channel=Channel.FORM, comment=comment, responder=responder, idempotency_key=idempotency_key
     )
-    # The decisions may parse to 110 MB, so never parse them while an earlier answer is in memory.
+    # Load the log before an earlier answer. Each may parse to 110 MB, and only the log shrinks afterward.
     state = await service.progress.review_state(request.request_id)
     if (outcome := await service.settle(request)) is not None:
         if await _is_resend(request, state, sent, outcome):
@@ -336,7 +336,7 @@ def _validate_decisions(
         for number in items:
             latest[number] = value, found
     checked = {number: each[0] for number, each in enumerate(latest) if each is not None}
-    for number in copied:
+    for number in copied:  # Their decisions are in `checked` now. Drop their rows.
         latest[number] = None
     return checked, {number: each[1] for number, each in enumerate(latest) if each is not None and each[1]}
 
@@ -573,7 +573,7 @@ class ReviewState:
         return {f"{ROOT}.{number}{path.removeprefix(ROOT)}": rows for number, path, rows in paths} or None
 
     def after(self, *batches: Batch) -> ReviewState:
-        """Adds stored batches. Unchecked ones may be too large to serialize."""
+        """Adds stored batches. Don't pass unchecked ones, which may be too large to serialize."""
         decided, versions, device, before = self.decided, dict(self.versions), self.last_device, self.before_last_device
         for count, batch in enumerate(batches, self.number):
             decided = decided.updated(batch.decided, batch.withdrawn)
@@ -681,7 +681,7 @@ class Progress:
             snapshot = Snapshot.model_construct(
                 nonce=new_nonce(),
                 number=state.number,
-                decided=await in_thread(dict, state.decided),
+                decided=await in_thread(lambda: dict(state.decided)),
                 rows=dict(state.rows),
                 nonces=state.nonces,
                 versions=state.versions,
@@ -689,7 +689,8 @@ class Progress:
                 before_last_device=state.before_last_device,
             )
             await self._store.create(_snapshot_path(request_id, state.number), snapshot)
-            state = await in_thread(ReviewState.from_snapshot, snapshot)
+            size = await in_thread(_size, snapshot)
+            state = replace(state, snapshot=state.number, snapshot_bytes=size, recent_bytes=0)
         self._cache_state(clears, request_id, state)
         return state, count - len(batch.versions)
 

@@ -127,14 +127,16 @@ class ErrorsMiddleware:
             await send(message)
 
         try:
-            await self._app(scope, receive, send_and_note)
-        except asyncio.CancelledError:
-            pass  # The server is shutting down, and logs how many requests it cancels.
-        except ClientDisconnect:
-            pass
-        except Exception as error:
+            try:
+                await self._app(scope, receive, send_and_note)
+                return
+            except (asyncio.CancelledError, ClientDisconnect):
+                return  # If the server is shutting down, it logs how many requests it cancels.
+            except Exception as caught:
+                error = caught
             if has_begun:
                 _log(scope, error)
+                _release_frames(error)
             else:
                 response = await _reply(HttpRequest(scope, receive), error)
                 await response(scope, receive, send)
@@ -146,13 +148,16 @@ class ErrorsMiddleware:
 async def _reply(http_request: HttpRequest, error: Exception) -> HttpResponse:
     try:
         return await answer_error(http_request, error)
-    except Exception as another:
-        # For example, the error page needs the store, and the store is down.
-        return await answer_error(http_request, another)
+    except Exception as another:  # For example, the error page needs the store, and the store is down.
+        error = another
+    return await answer_error(http_request, error)
 
 
-def release_frames(error: Exception) -> None:
-    """Frees the local variables that an error holds, such as an answer. Call it before rendering, which takes more."""
+def _release_frames(error: Exception) -> None:
+    """Frees the local variables that an error holds, such as an answer, because its page may need as much memory.
+
+    Call it after the `except` block. Until then, Python 3.10 keeps its own reference to them.
+    """
     error.__traceback__ = error.__context__ = error.__cause__ = None
 
 
@@ -161,7 +166,7 @@ async def answer_error(http_request: HttpRequest, error: Exception) -> HttpRespo
     known, headers = _as_hitl_error(error)
     if known.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         _log(http_request.scope, error)
-    release_frames(error)
+    _release_frames(error)
     if wants_json(http_request):
         response = HttpResponse(to_json(_problem(known)), known.status, media_type=_MEDIA_TYPE)
     else:

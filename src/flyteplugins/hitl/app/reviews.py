@@ -38,7 +38,7 @@ from .._text import reveal_misleading, truncate
 from ..errors import BodyTooLarge, FieldError, InvalidAnswer, ReviewMoved
 from .bodies import FormAttempt, FormBody, ProgressBody, ReviewForm, read_form_as, read_json_as
 from .inbox import inbox_query
-from .problems import body_schema, release_frames, wants_json
+from .problems import body_schema, wants_json
 from .rendering import markup, rounded
 from .state import RequestByToken, responder_of, state_of, turn
 from .views import access_to, confirmation, problem_views, render_question
@@ -206,15 +206,13 @@ async def decide(http_request: HttpRequest) -> HttpResponse:
     except InvalidAnswer as error:
         if wants_json(http_request):
             raise
-        release_frames(error)
         errors = [replace(each, field=each.field.removeprefix(f"{number}.")) for each in error.errors]
-        return await review_page(http_request, request, item=body.item, typed=body, errors=errors, status=422)
-    following = number
-    if not body.withdraw:
-        count = review_of(request).count
-        others = (*range(number + 1, count), *range(number))
+    else:
+        others = () if body.withdraw else (*range(number + 1, review_of(request).count), *range(number))
         following = next((each for each in others if each not in review_state.decided), number)
-    return RedirectResponse(f"../{body.page}{inbox_query(http_request)}&item={following + 1}", status_code=303)
+        return RedirectResponse(f"../{body.page}{inbox_query(http_request)}&item={following + 1}", status_code=303)
+    # After the `except` block, because the error holds the decisions in memory.
+    return await review_page(http_request, request, item=body.item, typed=body, errors=errors, status=422)
 
 
 @router.post(
@@ -240,12 +238,13 @@ async def submit(http_request: HttpRequest) -> HttpResponse:
     except (InvalidAnswer, ReviewMoved) as error:
         if wants_json(http_request):
             raise
-        release_frames(error)
         reasons = [each.reason for each in error.errors] if isinstance(error, InvalidAnswer) else [error.detail]
-        notice = " ".join(reasons[:5])
-        body = body.model_copy(update={"idempotency_key": None})  # An answer whose reply was lost may have used it.
-        return await review_page(http_request, request, typed=body, notice=notice, status=error.status)
-    return confirmation(http_request, body, result)
+        notice, status = " ".join(reasons[:5]), error.status
+    else:
+        return confirmation(http_request, body, result)
+    body = body.model_copy(update={"idempotency_key": None})  # An answer whose reply was lost may have used it.
+    # After the `except` block, because the error holds the decisions in memory.
+    return await review_page(http_request, request, typed=body, notice=notice, status=status)
 
 
 async def review_page(

@@ -134,7 +134,7 @@ class Connection(HttpToolsProtocol):
             raise ValueError("the address is too long")
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        if name.lower() == b"cookie":  # Ours has no escapes, and they are slow before Python 3.12.6 (CVE-2024-7592).
+        if name.lower() == b"cookie":  # Our cookie has no escapes, and decoding them can be slow (CVE-2024-7592).
             value = value.replace(b"\\", b"_")
         self._count(len(name) + len(value), _parts_of_header(name.lower(), value))
         # Not trailers. A proxy may pass them on, although it removes a client's own identity header.
@@ -263,7 +263,8 @@ class Connection(HttpToolsProtocol):
         closable = [each for each in others if each.is_waiting() or each.owner() in (None, ANYONE)]
         # A new connection has no owner yet. So count this user's separately, or another user could push them out.
         counts = Counter((each.owner(), each.is_from_this_user) for each in closable)
-        by_user = Counter((each.owner(), each.user) for each in closable)  # Second, because one person may have many.
+        # Only a tiebreaker, because one person may control several accounts.
+        by_user = Counter((each.owner(), each.user) for each in closable)
 
         def rank(each: Connection) -> tuple[int, int, float]:
             # Without an owner, the oldest goes first. Otherwise, anyone could stay active to push out new ones.
