@@ -122,9 +122,17 @@ class Conditions:
 
     async def _wait_for_list(self, request: Request) -> None:
         """Waits for the watch to list earlier conditions. Other calls find nothing while Flyte's database is down."""
-        while not await wait_for_event(self._listed, _LONGEST_PAUSE):
-            if await self._service.response(request):
-                return
+        if await wait_for_event(self._listed, _LONGEST_PAUSE):
+            return
+        listed = asyncio.create_task(self._listed.wait())
+        outcome = asyncio.create_task(self._waiter.outcome(request, LONGEST_INTERVAL))
+        try:
+            await asyncio.wait((listed, outcome), return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            listed.cancel()
+            outcome.cancel()
+        if outcome.done():
+            outcome.result()
 
     async def _find_or_create(self, action: str, link: FormLink, reasons: Sequence[str]) -> Phase | None:
         """Returns the phase of a condition, or `None` if the question doesn't need one anymore."""
@@ -201,8 +209,7 @@ class Conditions:
                     self._warn(TimeoutError())
             failures += 1
             await asyncio.sleep(backoff(failures, _LONGEST_PAUSE))
-            if not self._work:
-                self._listed.set()
+            if not self._work and self._listed.is_set():
                 return
 
     def _on_update(self, action: str, condition: Condition) -> None:
