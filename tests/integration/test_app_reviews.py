@@ -442,6 +442,12 @@ def test_a_resubmitted_review_is_only_confirmed_if_its_decisions_are_the_answer(
         assert submit(site, link, 1, idempotency_key="used-key").status_code == status
 
 
+def test_long_decisions_are_not_repeated_in_the_summary(site: Site) -> None:
+    link = ask(site, 2, dict)
+    assert site.send_json(link, [{"a": "x" * 10_000}, {}]).status_code == 200
+    assert "2 of 2 decided" in site.client.get(link.form_url).text
+
+
 def test_the_browser_does_not_require_the_fields_of_other_types_in_a_union(site: Site) -> None:
     assert " novalidate" in site.client.get(site.review(["a"], int | list[int]).form_url).text
 

@@ -660,6 +660,8 @@ _REVIEW = "review"
 _PARTIAL = "x-partial"
 _MAX_COUNTED = 12
 """A summary counts up to this many different decisions."""
+_MAX_COUNTED_CHARACTERS = 2_000
+"""As JSON. Longer decisions don't work as labels, and formatting them can take hundreds of megabytes."""
 _MAX_EXAMPLES = 20
 _FORMAT_SECONDS_PER_ITEM = 0.001
 
@@ -720,7 +722,9 @@ class ReviewType(ListType):
         counts: Counter[str] = Counter()
         texts: dict[str, str] = {}  # Formatting each decision may take seconds in total.
         for each in decided:
-            if (key := sorted_json(each)) not in texts:
+            if len(key := sorted_json(each)) > _MAX_COUNTED_CHARACTERS:
+                return FormattedValue(text=f"{progress} decided")
+            if key not in texts:
                 texts[key] = self.item.format(each).text
             if len(texts) > _MAX_COUNTED:
                 return FormattedValue(text=f"{progress} decided")
