@@ -180,6 +180,16 @@ def test_a_client_cannot_grow_the_kernels_receive_buffer(app: LocalApp) -> None:
         assert 0 < kernel_queues(app.port)[1] <= 256 * 1024
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux is known to split its buffers")
+def test_a_local_client_cannot_ask_for_tiny_packets(app: LocalApp) -> None:
+    with socket.socket() as client, pytest.raises(ConnectionError):  # noqa: PT012
+        client.settimeout(20)
+        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 88)
+        client.connect(("127.0.0.1", app.port))
+        client.sendall(b"GET /health HTTP/1.1\r\n\r\n")
+        http.client.HTTPResponse(client).begin()
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="Linux doubles the limit")
 def test_the_receive_buffer_is_limited_before_a_connection_is_accepted(app: LocalApp) -> None:
     sockets = (each for each in gc.get_objects() if type(each) is socket.socket and each.fileno() >= 0)

@@ -63,6 +63,7 @@ _ESCAPES_PER_PART = 4  # Escaped characters in addresses and headers count too, 
 _READ_BYTES = 32 * 1024  # Each waiting request keeps its last read in memory. asyncio would read 256 KiB.
 
 _UNSENT_BYTES = 128 * 1024  # The kernel's buffers count toward the process's memory limit.
+_MIN_SEGMENT_BYTES = 500  # A client can make Linux split a full buffer into segments, and each takes about 1 KiB.
 
 _FREE_CHUNKS = 1_000
 _MIN_CHUNK_BYTES = 256  # On average, after the free ones. Tiny chunks would keep the event loop busy.
@@ -97,6 +98,9 @@ class Connection(HttpToolsProtocol):
                 connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _UNSENT_BYTES)
             # Otherwise, the kernel buffers megabytes, and a client that reads them slowly seems silent.
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)
+            segment_bytes = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG)
+            if sys.platform == "linux" and self._is_local() and segment_bytes < _MIN_SEGMENT_BYTES:
+                transport.abort()
         self._check = self.loop.call_later(SILENT_SECONDS, self._abort_if_silent)
         if len(self.connections) > max_connections():
             self._make_room()
