@@ -201,6 +201,13 @@ def test_page_of_a_rejected_review_does_not_load_the_answer(site: Site) -> None:
     assert bytes_read_by(site) - before < 3 * MB
 
 
+def test_a_closed_question_stays_closed_if_a_late_answer_is_too_slow_to_check(site: Site) -> None:
+    link = site.ask(Patterned)
+    link.cancel()
+    form = {"request_id": link.request_id, "token": link.token, "value.code": "a" * 40 + "!"}
+    assert site.client.post("/submit", data=form).status_code == 409
+
+
 def bytes_read_by(site: Site) -> int:
     return int(Path(f"/proc/{site.pid}/io").read_text().split()[1])
 

@@ -34,6 +34,7 @@ from .._storage.objects import is_disk_full
 from .._storage.records import Request
 from ..errors import (
     AccessDenied,
+    BodyTooLarge,
     FieldError,
     HitlError,
     InvalidAnswer,
@@ -270,7 +271,7 @@ async def _format_submitted(http_request: HttpRequest, body: FormBody, request: 
     form = form_to_fill(request)
     try:
         value = await in_thread(form.parse_form, body.entries)
-    except InvalidValue:
+    except (InvalidValue, InvalidAnswer, BodyTooLarge):
         # Any text in an invalid form may be a secret in the wrong field.
         return "" if form.takes_secrets else "\n".join(text for _, text in body.entries)
     with contextlib.suppress(InvalidAnswer, StoreError):
