@@ -678,6 +678,8 @@ class Progress:
             added, _ = await self._store.create(_batch_path(request_id, state.number), batch)
             state = await in_thread(state.after, added)
         if state.number - state.snapshot >= SNAPSHOT_EVERY or state.recent_bytes > _SNAPSHOT_BYTES:
+            if state.size > LARGE_BYTES:  # A short request may have applied one decision to all items.
+                await reserve_memory()
             snapshot = Snapshot.model_construct(
                 nonce=new_nonce(),
                 number=state.number,
