@@ -205,8 +205,8 @@ def is_resend(question: Question, first: Response, again: Response) -> bool:
 
 def _comparison_key(question: Question, response: Response) -> bytes:
     value = Form(question.answer_schema).mask_secrets(response.value)
-    parts = value if isinstance(value, list) else [value]
-    return digest_of([response.nonce, response.responder, response.channel, response.comment, parts is value, *parts])
+    details = [response.nonce, response.responder, response.channel, response.comment, isinstance(value, list)]
+    return digest_of([details, *value] if isinstance(value, list) else [details, value])
 
 
 def digest_of(values: Iterable[object]) -> bytes:

@@ -122,17 +122,21 @@ class Conditions:
 
     async def _wait_for_list(self, request: Request) -> None:
         """Waits for the watch to list earlier conditions. Other calls find nothing while Flyte's database is down."""
-        if await wait_for_event(self._listed, _LONGEST_PAUSE):
-            return
-        listed = asyncio.create_task(self._listed.wait())
+        if not await wait_for_event(self._listed, _LONGEST_PAUSE):
+            await self._wait_for_outcome(request, self._listed)
+
+    async def _wait_for_outcome(
+        self, request: Request, stop: asyncio.Event, *others: asyncio.Future[Any]
+    ) -> Response | None:
+        """Returns a question's outcome, or `None` if `stop` is set or one of `others` is done first."""
         outcome = asyncio.create_task(self._waiter.outcome(request, LONGEST_INTERVAL))
+        stopping = asyncio.create_task(stop.wait())
         try:
-            await asyncio.wait((listed, outcome), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([*others, outcome, stopping], return_when=asyncio.FIRST_COMPLETED)
         finally:
-            listed.cancel()
             outcome.cancel()
-        if outcome.done():
-            outcome.result()
+            stopping.cancel()
+        return outcome.result() if outcome.done() else None
 
     async def _find_or_create(self, action: str, link: FormLink, reasons: Sequence[str]) -> Phase | None:
         """Returns the phase of a condition, or `None` if the question doesn't need one anymore."""
@@ -233,17 +237,10 @@ class Conditions:
         """Returns how an open condition ended in Flyte. Closes it if its question or the process ends first."""
         request, ending = await self._service.request(action.partition("-")[0]), self._endings[action]
         # The task may do other work before it waits for the answer.
-        outcome = asyncio.create_task(self._waiter.outcome(request, LONGEST_INTERVAL))
-        exiting = asyncio.create_task(self._exiting.wait())
-        try:
-            await asyncio.wait((ending, outcome, exiting), return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            outcome.cancel()
-            exiting.cancel()
+        response = await self._wait_for_outcome(request, self._exiting, ending)
         if ending.done():
             return ending.result().phase
-        response = outcome.result() if outcome.done() else await self._service.response(request)
-        await self._close(action, request, response)
+        await self._close(action, request, response or await self._service.response(request))
         return None
 
     async def _close(self, action: str, request: Request, response: Response | None) -> None:
