@@ -363,6 +363,20 @@ def test_applying_to_similar_items_keeps_decisions_that_failed_to_load(app: Loca
     expect(page.get_by_role("dialog")).to_contain_text("to 1 more item")
 
 
+def test_a_decision_during_the_first_load_goes_on_to_the_next_item(app: LocalApp, page: Page) -> None:
+    progress, items = hold(page, "**/progress?*"), hold(page, "**/items?*")
+    page.goto(f"{app.link(app.review(texts(4))).url}&item=1")
+    wait_until_held(page, progress, 1)
+    page.get_by_role("button", name="Approve").click()
+    wait_until_held(page, items, 1)
+    with page.expect_request_finished(lambda request: "/progress?" in request.url):
+        progress[0].continue_()
+    page.wait_for_timeout(100)  # Nothing shows that the page has read the reply.
+    items[0].continue_()
+
+    heading(page, 2, 4)
+
+
 def test_a_closed_review_shows_the_decisions(app: LocalApp, page: Page) -> None:
     request = app.review(texts(250), initial=[True] * 250)
     app.answer(request, [number % 5 != 0 for number in range(250)])
