@@ -462,10 +462,11 @@ def test_oversized_head_is_rejected_even_if_it_arrives_at_once(app: LocalApp) ->
     assert b"200 OK" not in reply_to(app, sent)
 
 
-@pytest.mark.parametrize(("size", "reply"), [(1, b"too many chunks"), (256, b"isn't valid JSON")])
+@pytest.mark.parametrize(("size", "reply"), [(1, b"too many chunks"), (256, b"403 Forbidden")])
 def test_many_chunks_must_not_be_tiny(app: LocalApp, size: int, reply: bytes) -> None:
     head = b"POST /submit/json HTTP/1.1\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"
-    assert reply in reply_to(app, head + b"%x\r\n%b\r\n" % (size, b"x" * size) * 2_000 + b"0\r\n\r\n")
+    sizes = [500_000, *[size] * 2_000, 0]  # A large chunk must not pay for any number of tiny ones.
+    assert reply in reply_to(app, head + b"".join(b"%x\r\n%b\r\n" % (each, b"x" * each) for each in sizes))
 
 
 def test_client_can_send_the_next_request_right_after_an_empty_reply(app: LocalApp) -> None:

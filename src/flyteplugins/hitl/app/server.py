@@ -176,7 +176,7 @@ class Connection(HttpToolsProtocol):
             raise ValueError("too many chunks")
 
     def on_body(self, body: bytes) -> None:
-        self._chunks_left += len(body) / _MIN_CHUNK_BYTES
+        self._chunks_left = min(self._chunks_left + len(body) / _MIN_CHUNK_BYTES, _FREE_CHUNKS)
         self._head_bytes = 0
         super().on_body(body)
 
