@@ -828,6 +828,16 @@ class TestWhatPeopleSend:
         (tmp_path / "a.json").write_text("[" + "{}," * 160_000 + "0]")  # More objects than an answer may have.
         assert draft(show.Json(tmp_path / "a.json")).kind == "json"
 
+    @pytest.mark.parametrize(
+        ("depth", "count", "is_indented"), [(100, 10, True), (5, 99_000, True), (100, 99_000, False)]
+    )
+    def test_json_is_indented_unless_it_is_large_and_deep(self, depth: int, count: int, is_indented: bool) -> None:
+        value: object = [0] * count
+        for _ in range(depth):
+            value = {"a": value}
+
+        assert (draft(show.Json(value)).files[0].size > 2 * len(json.dumps(value))) == is_indented
+
     def test_long_rows_with_only_commas_in_common_are_not_compared_word_by_word(self) -> None:
         before, after = (",".join(map(str, range(start, start + 90))) for start in (100, 200))
         (row,) = preview_json(draft(show.Diff(before, after)))

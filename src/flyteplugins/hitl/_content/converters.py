@@ -45,6 +45,9 @@ from .tables import MAX_ROWS, table
 
 logger = logging.getLogger("flyteplugins.hitl")
 
+_FREE_INDENTS = 1_000_000
+_MAX_AVERAGE_DEPTH = 10
+
 # Files and text
 
 _FILE_KINDS = {
@@ -152,7 +155,20 @@ def _json_source(value: Any, workspace: Workspace) -> tuple[JsonValue, Source]:
 
 
 def _json_text(content: JsonValue, *, sort_keys: bool = False) -> Source:
-    return _text_source(json.dumps(content, indent=2, ensure_ascii=False, sort_keys=sort_keys) + "\n")
+    indent = 2 if _can_indent(content) else None
+    return _text_source(json.dumps(content, indent=indent, ensure_ascii=False, sort_keys=sort_keys) + "\n")
+
+
+def _can_indent(content: JsonValue) -> bool:
+    """Whether JSON is small or shallow. Otherwise, indenting can make it 100 times as long."""
+    level, depth, values, indents = [content], 0, 0, 0
+    while level:
+        depth, values, indents = depth + 1, values + len(level), indents + depth * len(level)
+        containers = (
+            each.values() if isinstance(each, dict) else each for each in level if isinstance(each, (dict, list))
+        )
+        level = [part for each in containers for part in each]
+    return indents <= max(_FREE_INDENTS, _MAX_AVERAGE_DEPTH * values)
 
 
 def _as_json(value: Any) -> JsonValue:
