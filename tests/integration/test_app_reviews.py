@@ -408,6 +408,18 @@ def test_decisions_are_not_converted_again_for_each_invalid_one(site: Site) -> N
     assert converted.count(19) == 1
 
 
+def test_decisions_that_could_not_be_submitted_are_not_saved(site: Site) -> None:
+    link = ask(site, 1_000, dict)
+
+    def save(items: range, value: object) -> httpx.Response:
+        decisions = [{"items": list(items), "value": value}]
+        body = {"request_id": link.request_id, "token": link.token, "decisions": decisions}
+        return site.client.post("/review/progress", json=body)
+
+    assert save(range(800), {"numbers": [0] * 450}).status_code == 200
+    assert "together are too long" in save(range(800, 1_000), {"text": "a" * 30_000}).text
+
+
 def test_the_limit_for_long_names_applies_to_all_decisions_together(site: Site) -> None:
     link, decision = ask(site, 2, dict[str, list[int]]), {"k" * 50_000: [1] * 400}
     assert save_decisions(site, link, {0: decision}).status_code == 200

@@ -25,6 +25,7 @@ from .._forms.containers import decision_schema
 from .._forms.field_type import FormEntries, PageBudget
 from .._forms.form import Form, rows_by_item
 from .._forms.validation import (
+    BYTES_PER_PART,
     MAX_CHANGE_PARTS,
     MAX_PATH_BYTES,
     MAX_PROBLEMS,
@@ -286,7 +287,9 @@ def can_be_saved(decisions: Iterable[object], count: int) -> bool:
     """Whether decisions are within `DECISION_LIMITS`, in a review of `count` items."""
     size, paths, parts = 0, 0, 1 + count
     for value in decisions:
-        size, parts = size + len(canonical_json([value])), parts + count_parts(value) - 1
+        length = len(canonical_json([value]))
+        size += length
+        parts += max(count_parts(value) - 1, length // BYTES_PER_PART)
         paths += long_path_bytes(value, 0)
         if size > MAX_DECISIONS_BYTES or parts > MAX_CHANGE_PARTS or paths > MAX_PATH_BYTES:
             return False

@@ -22,6 +22,7 @@ from .._core.types import KEYS
 from .._text import quoted
 from .field_type import FieldContext, FieldType, FormattedValue, FormEntries, FormField, Pair, TextType, nested_name
 from .validation import (
+    BYTES_PER_PART,
     CASE,
     MAX_INT_DIGITS,
     STRIP,
@@ -425,7 +426,7 @@ class JsonType(TextType):
             raise InvalidValue("A text contains half of a surrogate pair, which isn't valid Unicode.") from None
         except ValueError:
             raise InvalidValue("A number is too large for JSON. The limit is 1.8e308.") from None
-        count_values(max(count_parts(content) - 1, size // 32))
+        count_values(max(count_parts(content) - 1, size // BYTES_PER_PART))
         _check_integers(content)
         if self.node.get("type") == "object":
             if not isinstance(content, dict):

@@ -34,6 +34,9 @@ MAX_PARTS = 100_000
 MAX_CHANGE_PARTS = 500_000
 """The same limit for changes to a table, and for all decisions of a review."""
 
+BYTES_PER_PART = 32
+"""How much text in free-form JSON counts as one value toward that limit."""
+
 
 def count_parts(value: object) -> int:
     """Counts a JSON value and all keys and values in it."""
@@ -570,7 +573,9 @@ def read_in_time(read: Callable[[str], T], text: str) -> T:
 
 def extra_values(value: object) -> int:
     """How many extra values a default or choice counts as. It comes from the schema, so it's free to send."""
-    return count_parts(value) - 1 + len(json.dumps(value, ensure_ascii=False).encode(errors="replace")) // 32
+    return (
+        count_parts(value) - 1 + len(json.dumps(value, ensure_ascii=False).encode(errors="replace")) // BYTES_PER_PART
+    )
 
 
 def count_values(count: int) -> None:
