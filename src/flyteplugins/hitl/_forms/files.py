@@ -86,10 +86,11 @@ class FilesType(OneFieldType):
     def field(self, context: FieldContext) -> FormField:
         path, uploads = format_path(context.path), _uploads(context)
         # The files have no fields of their own, so their errors are shown here.
+        # Go through the errors, because there are few. People may send thousands of files under a very long key.
+        prefix = f"{path}."
+        below = {key.removeprefix(prefix): each for key, each in context.errors.items() if key.startswith(prefix)}
         errors = context.errors.get(path, ()) + tuple(
-            f"{number + 1}: {reason}"
-            for number in range(len(uploads))
-            for reason in context.errors.get(f"{path}.{number}", ())
+            f"{number + 1}: {reason}" for number in range(len(uploads)) for reason in below.get(str(number), ())
         )
         is_required = self.node.min_count > 0
         limits = _limits_and_hint(self.item.node)
