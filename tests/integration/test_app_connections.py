@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from typing import Any
 from unittest.mock import Mock
 
 import httpx
@@ -120,29 +121,14 @@ def test_requests_without_credentials_do_not_take_all_connections_of_a_second_ap
         assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="counts the open files of another process")
-def test_unread_replies_without_credentials_take_few_temporary_files(tmp_path: Path) -> None:
-    sent = form_post(b"&".join(b"%d%b=1" % (number, b"\x01" * 1000) for number in range(10)))  # The error is long.
-
-    def files_after_sending(pause: float) -> int:
-        with running_script(tmp_path) as (script, port), ExitStack() as stack:
-            for _ in range(40):
-                client = stack.enter_context(socket.socket())
-                client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
-                client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
-                client.connect(("127.0.0.1", port))
-                for _ in range(4):  # The first replies fit into the buffers.
-                    with suppress(ConnectionError):
-                        client.sendall(sent)
-                    time.sleep(pause)
-            files = []
-            for each in Path(f"/proc/{script.pid}/fd").iterdir():
-                with suppress(FileNotFoundError):
-                    files.append(each.readlink().name)
-        return sum(name.endswith("(deleted)") for name in files)
-
-    # On a busy machine, the next request may arrive before the reply is sent, which closes the connection.
-    assert 1 <= (files_after_sending(0.05) or files_after_sending(0.4)) <= 8
+@pytest.mark.parametrize("path", ["/submit", "/submit/json", "/review/progress"])
+def test_errors_without_credentials_are_short(app: LocalApp, path: str) -> None:
+    """Anyone can leave them unread, and a long one would take up a temporary file and the kernel's memory."""
+    fields = {f"{number}{chr(1) * 1000}": "1" for number in range(20)} | {"request_id": "x", "token": "x", "value": "x"}
+    body: Any = {"data" if path == "/submit" else "json": fields}
+    reply = httpx.post(app.endpoint + path, headers={"Accept": "application/json"}, timeout=20, **body)
+    assert reply.is_client_error
+    assert len(reply.content) < 32 * 1024
 
 
 def kernel_queues(port: int) -> tuple[int, int]:
@@ -162,22 +148,34 @@ def slow_reader(port: int, source: str = "127.0.0.1") -> socket.socket:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
 def test_a_client_cannot_grow_the_kernels_receive_buffer(app: LocalApp) -> None:
-    megabyte = bytes(1 << 20)
+    megabyte, question = bytes(1 << 20), app.ask(str, max_characters=1 << 20)
+    app.answer(question, "x" * (1 << 20))
+    path = f"/status/{question.request_id}?token={question.token}"
     with slow_reader(app.port) as client:
         # The app discards this body quickly, so Linux would make the buffer larger.
         client.sendall(b"GET /health HTTP/1.1\r\nContent-Length: %d\r\n\r\n" % (40 << 20))
         for _ in range(40):
             client.sendall(megabyte)
-        for _ in range(8):  # With these replies unread, the app stops reading.
-            time.sleep(0.2)
-            client.sendall(b"GET /static/x/review.js HTTP/1.1\r\n\r\n")
-        time.sleep(0.2)
-        client.sendall(b"GET /health HTTP/1.1\r\nContent-Length: 999999999\r\n\r\n")
+        reply = http.client.HTTPResponse(client)
+        reply.begin()
+        reply.read()
+        # While this reply is unread, the app stops reading.
+        client.sendall(f"GET {path} HTTP/1.1\r\nContent-Length: 999999999\r\n\r\n".encode())
         client.settimeout(0.5)
         with suppress(OSError):
             for _ in range(40):
                 client.sendall(megabyte)
         assert 0 < kernel_queues(app.port)[1] <= 256 * 1024
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/net/tcp")
+def test_replies_cannot_pile_up_in_the_kernel(app: LocalApp) -> None:
+    with slow_reader(app.port) as client:
+        for _ in range(4):
+            with suppress(ConnectionError):
+                client.sendall(b"GET /static/x/review.js HTTP/1.1\r\n\r\n")
+            one_reply = httpx.get(f"{app.endpoint}/static/x/review.js", timeout=20).content
+        assert kernel_queues(app.port)[0] < 2 * len(one_reply)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux is known to split its buffers")

@@ -29,6 +29,7 @@ from .._forms.form import MAX_FORM_FIELDS, Form
 from .._forms.validation import MAX_CHANGE_PARTS, ROOT, read_json
 from .._storage.records import Request
 from .._storage.store import reserve_memory
+from .._text import truncate
 from ..errors import (
     AccessDenied,
     BodyTooLarge,
@@ -183,7 +184,9 @@ class ProgressBody(Access):
         default=None, max_length=200, description="Repeat a request with the same key and decisions to retry it safely."
     )
     # Not `default_factory=list`, which pydantic inspects with `ast.parse`. See the imports of embedded.py.
-    decisions: Annotated[list[DecisionBody], Field(fail_fast=True)] = Field(default=[], description="The decisions.")
+    decisions: Annotated[list[DecisionBody], Field(fail_fast=True, max_length=MAX_ITEMS)] = Field(
+        default=[], description="The decisions."
+    )
     withdrawn: Annotated[list[int], Field(fail_fast=True)] = Field(
         default=[], description="The numbers of items whose decisions are withdrawn."
     )
@@ -393,7 +396,7 @@ def _validate(kind: type[BodyT], fields: dict[str, Any]) -> BodyT:
         raise InvalidAnswer(
             *(
                 FieldError(
-                    field=".".join(map(str, each["loc"])),
+                    field=truncate(".".join(map(str, each["loc"]))),
                     reason="This field is required." if each["type"] == "missing" else f"{each['msg']}.",
                 )
                 for each in problems
@@ -428,7 +431,7 @@ def _form_body(kind: type[FormT], pairs: Iterable[Pair]) -> FormT:
             fields[name] = text
     if errors:
         found = list(errors.items())[:_MAX_ERRORS]
-        raise InvalidAnswer(*(FieldError(field=name, reason=reason) for name, reason in found))
+        raise InvalidAnswer(*(FieldError(field=truncate(name), reason=reason) for name, reason in found))
     return _validate(kind, {**fields, "entries": FormEntries(answer), "secrets": frozenset(secrets)})
 
 

@@ -43,6 +43,10 @@ from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
 from .state import ANYONE, MAX_TOTAL_HEAD_PARTS, READINESS_CHECKS, Proofs, max_connections, running_servers
 
+if sys.platform == "linux":
+    import fcntl
+    import termios
+
 logger = logging.getLogger("flyteplugins.hitl.app")
 
 _CONFIRMATION_SECONDS = 3.0  # How long a finished script waits for browsers to load the confirmation.
@@ -123,13 +127,23 @@ class Connection(HttpToolsProtocol):
             self.send_400_response("The request headers are too large.")
 
     def on_message_begin(self) -> None:
-        if not self.has_replied():
+        if not self.has_replied() or self._has_unacknowledged_data():
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
         self._parsed_bytes, self._head_parts, self._chunks_left = 0, 0, _FREE_CHUNKS
         # Collect the headers in one buffer. Separate objects would let slow clients fragment the heap.
         self._header_buffer = bytearray()
         super().on_message_begin()
+
+    def _has_unacknowledged_data(self) -> bool:
+        """Whether the kernel still holds part of a reply. A request acknowledges all that its client has received.
+
+        If replies could pile up there, a client could make Linux split them into packets that take megabytes.
+        """
+        if sys.platform == "linux":
+            with suppress(OSError):
+                return any(fcntl.ioctl(self.transport.get_extra_info("socket"), termios.TIOCOUTQ, bytes(4)))
+        return False
 
     def on_url(self, url: bytes) -> None:
         self._count(len(url), url.count(b"&") + url.count(b"/") + url.count(b"%") / _ESCAPES_PER_PART)
