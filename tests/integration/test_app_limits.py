@@ -262,6 +262,20 @@ def test_a_resubmitted_review_is_only_in_memory_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_the_inbox_does_not_parse_a_large_answer(tmp_path: Path) -> None:
+    """These decisions parse to about 20 MB."""
+    nested: dict[str, object] = {}
+    for _ in range(30):
+        nested = {"a": nested}
+    with running_site(str(tmp_path / "store"), tmp_path) as site:
+        link = site.review(range(1_000), dict)
+        assert site.send_json(link, [dict.fromkeys("abcd", nested)] * 1_000).status_code == 200
+        before = reset_peak_memory(site)
+        assert "too long to show" in site.client.get(f"/?inbox={site.inbox_key(link)}&closed=true").text
+        assert memory_of(site) - before < 10 * MB
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_saved_decisions_do_not_fragment_the_memory(site: Site) -> None:
     """Python keeps small objects in pools of 16 KiB, one size per pool. Each request leaves one text in many pools."""
     link = site.review(range(1000), list[str])
@@ -866,7 +880,7 @@ def test_large_answer_does_not_wait_for_another_link(broken: FaultySite, encodin
         return site.client.post("/submit/json" if encoding == "json" else "/submit", **body)
 
     with ThreadPoolExecutor(1) as thread:
-        waiting = thread.submit(site.send_json, slow, text)
+        waiting = thread.submit(site.send_json, slow, "text")
         while not any(slow.request_id[-10:] in path for _, path in broken.proxy.requests[seen:]):
             time.sleep(0.01)
         assert "this large body" in send(token=slow.token).text

@@ -46,28 +46,27 @@ async def test_busy_question_only_pauses_for_others_that_are_not_busy(local_stor
 
 
 @pytest.mark.anyio
-async def test_requests_with_large_answers_run_two_at_a_time_and_let_small_ones_pass() -> None:
-    limits, done, are_two_running = Limits(), asyncio.Event(), asyncio.Event()
+async def test_requests_with_large_answers_run_one_at_a_time_and_let_small_ones_pass() -> None:
+    limits, done, is_running = Limits(), asyncio.Event(), asyncio.Event()
     running: list[str] = []
 
     async def read(owner: str) -> None:
         async with limits.metered(owner, limits.reads):
             await asyncio.gather(reserve_memory(), reserve_memory())
             running.append(owner)
-            if len(running) == 2:
-                are_two_running.set()
+            is_running.set()
             await done.wait()
 
     reading = asyncio.gather(*map(read, "abcdefgh"))
-    await are_two_running.wait()
-    await asyncio.sleep(0.1)  # A third would start by now.
+    await is_running.wait()
+    await asyncio.sleep(0.1)  # A second would start by now.
     async with limits.metered("small", limits.reads):
-        assert sorted(running) == ["a", "b"]
+        assert running == ["a"]
     done.set()
     await reading
     await reserve_memory()  # A task that outlives its request must not take a slot.
     await asyncio.sleep(0)
-    async with limits.large_answers.acquire(), limits.large_answers.acquire():
+    async with limits.large_answers.acquire():
         assert sorted(running) == list("abcdefgh")
 
 
@@ -89,3 +88,20 @@ async def test_slow_changes_to_a_large_table_do_not_hold_up_others(local_store: 
     done.set()
     await slow
     assert changes == {"edited": [[0, 0, "new"]], "added": [], "removed": []}
+
+
+@pytest.mark.anyio
+async def test_a_short_change_to_a_large_table_waits_like_a_large_answer(local_store: str) -> None:
+    store, limits = Store.at(local_store), Limits()
+    table = FrameTable(columns=(Column(name="a", dtype="str", kind="str"),), cells=[["x" * 9000] * 200], row_count=200)
+    stored = await store_table(table, Blobs(store))
+
+    async def change() -> None:
+        async with limits.metered("table", limits.answers):
+            await validate_changes(store, stored, {"removed": [0]})
+
+    async with limits.large_answers.acquire():
+        changing = asyncio.create_task(change())
+        done, _ = await asyncio.wait([changing], timeout=0.5)
+        assert not done
+    await changing

@@ -21,6 +21,7 @@ from .._forms.form import Form
 from .._storage.records import (
     REQUEST_ID,
     BriefRequest,
+    BriefResponse,
     Origin,
     Question,
     Request,
@@ -294,14 +295,17 @@ class Service:
         return response
 
     async def brief_response(self, request: Request, *, summarize: bool = False) -> Response | None:
-        """Like `response`, but replaces the value, which may be very large, with a summary or an empty text."""
+        """Like `response`, but replaces the value with a summary or an empty text. Never parses a large value."""
 
-        def shorten(response: Response) -> Response:
-            form = Form(request.question.answer_schema)
-            text = form.summary(response.value) if summarize and response.has_value(request) else ""
+        def shorten(response: BriefResponse) -> BriefResponse:
+            text = ""
+            if summarize and "value" not in response.model_fields_set:
+                text = "(too long to show here)"
+            elif summarize and response.has_value(request):
+                text = Form(request.question.answer_schema).summary(response.value)
             return response.model_copy(update={"value": truncate(text), "rows": None})
 
-        return await self.store.read(request.response_path, Response, shorten)
+        return await self.store.read(request.response_path, BriefResponse, shorten)
 
     async def value(self, request: Request, response: Response) -> JsonValue:
         """The value of an outcome for the workflow, with its secrets decrypted and its files located."""

@@ -24,7 +24,7 @@ from .._forms.frames import FrameChanges, FrameTable, parse_changes, read_change
 from .._forms.validation import MAX_PROBLEMS, ROOT, InvalidValue, count_parts
 from .._storage.blobs import PART_BYTES, Blobs, LargeObjects
 from .._storage.records import Question, StoredFile, UploadRecord
-from .._storage.store import Clock, Store, new_nonce
+from .._storage.store import Clock, Store, new_nonce, reserve_memory
 from .._text import quoted, truncate
 from ..errors import DamagedRecord, FieldError, InvalidAnswer, MediaTypeRefused, UploadNotFound, UploadTooLarge
 from .answers import invalid_answer
@@ -365,6 +365,8 @@ def _list_changes(table: FrameTable, value: JsonValue) -> tuple[Change, ...]:
 
 async def validate_changes(store: Store, stored: StoredFile, value: JsonValue) -> JsonValue:
     """Checks an answer against the table that it changes."""
+    if stored.size > _SMALL_TABLE_BYTES:
+        await reserve_memory()
     # Parsing may take seconds. It runs without the cells, so that other large tables don't have to wait.
     async with _room_for(stored):
         outline = replace(await _read_table(store, stored), cells=(), labels=None)

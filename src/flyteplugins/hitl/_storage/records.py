@@ -21,6 +21,7 @@ from pydantic import (
     ValidationError,
 )
 from pydantic_core import to_json
+from typing_extensions import Self
 
 from .._core.types import LABELS, Channel, Status
 from ..errors import DamagedRecord, FieldError
@@ -332,12 +333,13 @@ class Response(RequestRecord):
     holds_answers = True
 
     status: Literal["completed", "timed_out", "cancelled", "replaced"]
-    value: Answer = None
     responder: str | None = None
     channel: Channel
     comment: str = ""
     responded_at: UtcDatetime
     replaced_by: str | None = None
+    # These two may be very large. They come last, so that `BriefResponse` can skip them.
+    value: Answer = None
     rows: RowOrigins | None = None
 
     def has_value(self, request: Request) -> bool:
@@ -351,6 +353,19 @@ class Response(RequestRecord):
         has_decisions = review is not None and review.allow_partial and self.value is not None
         fallback = request.question.on_timeout
         return self.status == "timed_out" and has_decisions and (fallback is None or self.value != fallback.value)
+
+
+class BriefResponse(Response):
+    """An outcome for a list. If the record is large, its value isn't parsed, and isn't in `model_fields_set`."""
+
+    holds_answers = False
+
+    @classmethod
+    def from_bytes(cls, content: bytes, path: str) -> Self:
+        if len(content) > LARGE_BYTES:
+            with suppress(ValueError):  # An earlier version may have written the value first.
+                return cls.model_validate_json(content[: content.index(b',"value":')] + b"}")
+        return super().from_bytes(content, path)
 
 
 def status_of(request: Request, response: Response | None, now: datetime, *, is_unchecked: bool = False) -> Status:

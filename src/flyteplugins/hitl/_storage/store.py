@@ -160,10 +160,10 @@ class Store:
         """Reads a record, or returns `None` if there is none.
 
         Args:
-            shorten: Removes the record's long values. Then the caller doesn't wait for `reserve_memory`.
+            shorten: Removes the record's long values.
         """
         content = await self._get_record(path)
-        if len(content or b"") > LARGE_BYTES and kind.holds_answers and shorten is None and memory_limiter.get():
+        if len(content or b"") > LARGE_BYTES and kind.holds_answers and memory_limiter.get():
             del content  # Free it while waiting.
             await reserve_memory()
             content = await self._get_record(path)

@@ -93,7 +93,7 @@ class Limits:
         self.reads = Slots(4)
         self.answers = Slots(4)
         self.large_answer_queue = Slots(16)  # They wait here, out of the way of small requests.
-        self.large_answers = Slots(2)  # Sent or stored. Each takes seconds, and up to 150 MB. Never for `ANYONE`.
+        self.large_answers = Slots(1)  # Sent or stored. One takes seconds, and up to 250 MB. Never for `ANYONE`.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
         self.listings = Slots(2)
         self.downloads = Slots(16)  # Each reads one chunk.
@@ -127,7 +127,7 @@ class Limits:
 
     @contextmanager
     def _limit_memory(self, owner: str, slot: AsyncExitStack) -> Iterator[None]:
-        """Makes `reserve_memory` trade `slot` for a slot for large answers, and keeps that one until the block ends.
+        """Makes `reserve_memory` trade `slot` for the slot for large answers, and keeps that one until the block ends.
 
         A separate task holds the slot, because several tasks of a request may ask for it, and some outlive the request.
         """
