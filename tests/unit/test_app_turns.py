@@ -71,6 +71,24 @@ async def test_requests_with_large_answers_run_one_at_a_time_and_let_small_ones_
 
 
 @pytest.mark.anyio
+async def test_waiting_for_a_large_answer_does_not_count_as_being_busy(monkeypatch: pytest.MonkeyPatch) -> None:
+    limits, now = Limits(), 0.0
+    monkeypatch.setattr(f"{Limits.__module__}.time", SimpleNamespace(monotonic=lambda: now, process_time=lambda: now))
+    limits.requests.update(["waiting", "other"])
+
+    async def read() -> None:
+        async with limits.metered("waiting", limits.reads):
+            await reserve_memory()
+
+    async with limits.large_answers.acquire():
+        reading = asyncio.create_task(read())
+        await asyncio.sleep(0)
+        now += 10
+    await reading
+    assert not limits.must_pause("waiting")
+
+
+@pytest.mark.anyio
 async def test_slow_changes_to_a_large_table_do_not_hold_up_others(local_store: str) -> None:
     store, started, done = Store.at(local_store), threading.Event(), threading.Event()
     table = FrameTable(columns=(Column(name="a", dtype="str", kind="str"),), cells=[["x" * 9000] * 200], row_count=200)

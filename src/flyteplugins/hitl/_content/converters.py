@@ -160,7 +160,7 @@ def _json_text(content: JsonValue, *, sort_keys: bool = False) -> Source:
 
 
 def _can_indent(content: JsonValue) -> bool:
-    """Whether JSON is small or shallow. Otherwise, indenting can make it 100 times as long."""
+    """Whether to indent. Indenting large, deep JSON can make it 100 times as long."""
     level, depth, values, indents = [content], 0, 0, 0
     while level:
         depth, values, indents = depth + 1, values + len(level), indents + depth * len(level)

@@ -75,7 +75,8 @@ MAX_DECISIONS_BYTES = 8 * 1024 * 1024
 
 DECISION_LIMITS = (
     f"The limit is {MAX_DECISIONS_BYTES:,} bytes, {MAX_CHANGE_PARTS:,} values, and {MAX_PATH_BYTES:,} bytes of long "
-    "names, counting each name once for every value under it."
+    "names, counting each name once for every value under it. "
+    f"Long texts count as one value for every {BYTES_PER_PART} bytes."
 )
 
 _MAX_ROWS_BYTES = 1024 * 1024  # Enough for a few lists in each of 10,000 decisions.

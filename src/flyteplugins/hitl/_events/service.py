@@ -295,7 +295,7 @@ class Service:
         return response
 
     async def brief_response(self, request: Request, *, summarize: bool = False) -> Response | None:
-        """Like `response`, but replaces the value with a summary or an empty text. Never parses a large value."""
+        """Like `response`, but replaces the value with a summary or an empty text. See `BriefResponse`."""
 
         def shorten(response: BriefResponse) -> BriefResponse:
             text = ""

@@ -86,7 +86,7 @@ class FilesType(OneFieldType):
     def field(self, context: FieldContext) -> FormField:
         path, uploads = format_path(context.path), _uploads(context)
         # The files have no fields of their own, so their errors are shown here.
-        # Go through the errors, because there are few. People may send thousands of files under a very long key.
+        # Loop over the errors, not the files: there may be thousands of files under a very long key.
         prefix = f"{path}."
         below = {key.removeprefix(prefix): each for key, each in context.errors.items() if key.startswith(prefix)}
         errors = context.errors.get(path, ()) + tuple(

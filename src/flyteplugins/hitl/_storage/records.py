@@ -112,7 +112,7 @@ class Record(Frozen):
         except ValidationError as error:
             first = error.errors(include_url=False, include_input=False)[0]
             where = ".".join(str(part) for part in first["loc"]) or "the file"
-            kind = re.sub(r"\B([A-Z])", r" \1", cls.__name__).lower()
+            kind = re.sub(r"\B([A-Z])", r" \1", cls.__name__.removeprefix("Brief")).lower()
             raise DamagedRecord(
                 f"{path} is not a valid {kind} record: {where}: {first['msg']}. "
                 "It was damaged, or another program wrote it. Move it elsewhere to continue without it."

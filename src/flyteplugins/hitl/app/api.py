@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
 from datetime import datetime
 from http import HTTPStatus
 from typing import Any, Literal
@@ -21,7 +20,6 @@ from .._events.answers import Check, CheckState, Submission
 from .._events.links import STATE, Credentials
 from .._forms.form import Form
 from .._storage.records import Request, Response, status_of
-from .._storage.store import memory_limiter
 from ..errors import FieldError, InvalidAnswer, StoreError, TooManyRequests
 from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
@@ -230,17 +228,11 @@ async def state_for_page(
     token = await token_of_key(http_request, request_id, key, STATE)
     state = state_of(http_request)
     reply_by = time.monotonic() + PROOF_SECONDS
-
-    async def wait_for_turn() -> Callable[[], Awaitable[None]] | None:
-        await take_turn(http_request, state.limits.reads)
-        # On Python 3.10, `with_timeout` runs this in another task, so pass the limiter back to the caller.
-        return memory_limiter.get()
-
     try:
         admit(http_request, request_id)
-        memory_limiter.set(await with_timeout(_TURN_SECONDS, wait_for_turn()))
+        await with_timeout(_TURN_SECONDS, take_turn(http_request, state.limits.reads))
         request = await with_timeout(reply_by - time.monotonic(), state.service.request(request_id))
-        reading = _read_state(state, request, submission)
+        reading = _read_state(state, request, submission, is_brief=True)
         response, check, current = await with_timeout(reply_by - time.monotonic(), reading)
     except (StoreError, TooManyRequests, asyncio.TimeoutError):
         return PageState(proof=proof_of_app(token, http_request))
@@ -251,7 +243,7 @@ async def state_for_page(
 
 
 async def _read_state(
-    state: AppState, request: Request, submission: int | None
+    state: AppState, request: Request, submission: int | None, *, is_brief: bool = False
 ) -> tuple[Response | None, Check | None, Status]:
     """Reads the outcome of a question, the check of one answer (by default, the latest), and the status."""
     latest = await state.service.latest_check(request)
@@ -259,7 +251,7 @@ async def _read_state(
     if latest is not None and submission is not None and submission != latest.number:
         check = await state.service.pending_answers(request).check(submission)
     # Read last, because the check may have closed the question in the meantime.
-    response = await state.service.response(request)
+    response = await (state.service.brief_response if is_brief else state.service.response)(request)
     is_unchecked = latest is not None and latest.is_open
     now = await state.service.now_for(request, response)
     return response, check, status_of(request, response, now, is_unchecked=is_unchecked)

@@ -260,6 +260,8 @@ async def read_form_as(kind: type[FormT], http_request: HttpRequest) -> FormT:
                 await take_turn(http_request, answers)  # The error page costs as much as an answer.
                 raise
             await take_turn(http_request, answers)
+            if await in_thread(lambda: _is_large("&".join(map("=".join, body.entries)).encode(errors="replace"))):
+                await reserve_memory()
             return body
 
     async def parsed(content: IO[bytes]) -> FormT:
@@ -306,7 +308,7 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
     async with _spool_body(http_request) as content:
         size = content.seek(0, os.SEEK_END)
         content.seek(0)
-        is_large = size > _LARGE_BYTES or sum(map(content.read().count, b"[{,&")) > _LARGE_PARTS
+        is_large = _is_large(content.read(_LARGE_BYTES + 1))
         content.seek(0)
         if is_large:
             await state_of(http_request).service.links()  # An outage must not look like wrong credentials.
@@ -334,6 +336,10 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
         if is_large:
             await reserve_memory()
         return await parse(content)
+
+
+def _is_large(body: bytes) -> bool:
+    return len(body) > _LARGE_BYTES or sum(map(body.count, b"[{,&")) > _LARGE_PARTS
 
 
 async def _admit_if_known(http_request: HttpRequest, text: bytes) -> None:
@@ -565,7 +571,10 @@ async def _read_form_with_files(
 async def _store_files(http_request: HttpRequest, request: Request, body: FormBody, files: list[FilePart]) -> None:
     """Stores files, and adds the IDs of the uploads to the entries of the form."""
     body.lost = tuple((name, file.filename or "") for name, file in files)  # Any step may fail.
-    await state_of(http_request).service.check_open(request)
+    service = state_of(http_request).service
+    if await service.brief_response(request) is not None:  # `check_open` would parse the answer, which may be large.
+        return
+    await service.check_open(request)
     errors: list[FieldError] = []
     for name, file in files:
         try:

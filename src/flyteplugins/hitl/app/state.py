@@ -112,12 +112,13 @@ class Limits:
                 await asyncio.sleep(0.1)
             async with AsyncExitStack() as slot:
                 await slot.enter_async_context(slots.acquire(owner))
-                began, used = time.monotonic(), time.process_time()
+                began, used, waits = time.monotonic(), time.process_time(), [0.0]
                 try:
-                    with self._limit_memory(owner, slot):
+                    with self._limit_memory(owner, slot, waits):
                         yield
                 finally:
-                    seconds = time.monotonic() - began  # Not the CPU time, because the app may only get part of a core.
+                    # Not the CPU time, because the app may only get part of a core.
+                    seconds = time.monotonic() - began - max(waits)
                     busy = min(seconds, time.process_time() - used)
                     if owner == ANYONE:
                         debt = min(_ANYONE_DEBT_FACTOR * busy, _MAX_PAUSE_SECONDS)
@@ -126,10 +127,11 @@ class Limits:
                         self.charge(owner, seconds)
 
     @contextmanager
-    def _limit_memory(self, owner: str, slot: AsyncExitStack) -> Iterator[None]:
+    def _limit_memory(self, owner: str, slot: AsyncExitStack, waits: list[float]) -> Iterator[None]:
         """Makes `reserve_memory` trade `slot` for the slot for large answers, and keeps that one until the block ends.
 
         A separate task holds the slot, because several tasks of a request may ask for it, and some outlive the request.
+        Each adds the seconds that it has waited to `waits`.
         """
         holder: asyncio.Task[None] | None = None
         may_continue = asyncio.Event()
@@ -146,7 +148,9 @@ class Limits:
             nonlocal holder
             if holder is None and not may_continue.is_set():
                 holder = asyncio.create_task(hold())
+            began = time.monotonic()
             await may_continue.wait()
+            waits.append(time.monotonic() - began)
 
         memory_limiter.set(reserve)
         try:

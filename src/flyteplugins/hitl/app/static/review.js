@@ -65,7 +65,7 @@ class Review {
     this.relist();
     await this.refresh();
     this.queue.flush();
-    if (!this.isMoving) await this.show(this.number, { isQuiet: true }); // The reviewer may not have waited.
+    if (!this.isMoving) await this.show(this.number, { isQuiet: true }); // The reviewer may have moved on already.
     this.queue.report();
     // Poll one request at a time. On a slow store, overlapping polls would use up the browser's connections.
     for (;;) {
