@@ -33,12 +33,14 @@ def test_slow_collections_are_rare(monkeypatch: pytest.MonkeyPatch, seconds: flo
 
 
 @pytest.mark.asyncio
-async def test_looking_for_a_missing_file_does_not_intern_its_name(
+async def test_a_local_store_does_not_intern_the_names_of_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`pathlib` interns each part of a path, and Python 3.12 never frees interned strings."""
-    folder, interned = LocalFolder(tmp_path, fsync=False), dict[str, str]()
+    folder, interned = LocalFolder(tmp_path), dict[str, str]()
     monkeypatch.setattr(sys, "intern", lambda text: interned.setdefault(text, text))
 
     assert not await folder.is_folder("uploads/made-up")
+    folder.write("uploads/made-up/file", [b""])
+    folder.confirm("uploads/made-up/file")
     assert "made-up" not in interned

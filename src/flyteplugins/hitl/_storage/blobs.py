@@ -153,7 +153,7 @@ class LargeObjects:
 
 async def _write(folder: LocalFolder, path: str, chunks: AsyncIterable[bytes]) -> None:
     async def in_turn(work: Callable[[], None]) -> None:
-        async with _write_slots.acquire((folder.root / path).parent):
+        async with _write_slots.acquire((folder.root, path.rpartition("/")[0])):
             await in_daemon_thread(work)
 
     file = folder.new_file(path)

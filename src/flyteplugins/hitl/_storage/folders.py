@@ -3,6 +3,8 @@
 A file is written under a temporary name, synced, and only then given its final name, so a file with a final name is
 always complete. The order matters: Linux reports a failed `fsync` only once, and the lost content can still be read
 from memory afterwards.
+
+The paths of files are strings, because on Python 3.12, `pathlib` keeps every name in memory forever.
 """
 
 from __future__ import annotations
@@ -57,7 +59,7 @@ class LocalFolder:
         self.fsync = fsync
         self._mode = 0o700
         self._oldest_parent = root.parent
-        self._synced_folders: set[Path] = set()
+        self._synced_folders: set[str] = set()
         self._unsynced_names: set[str] = set()
         self._lookups = Slots(2)  # Each needs a thread, and one answer can name a thousand missing files.
 
@@ -79,6 +81,9 @@ class LocalFolder:
             self._mode = 0o770
         return LocalStore(self.root)
 
+    def full_path(self, path: str) -> str:
+        return os.path.join(self.root, path)
+
     def write(self, path: str, chunks: Iterable[bytes], *, overwrite: bool = False, is_durable: bool = True) -> None:
         """Writes a file. See `publish` for the parameters and errors."""
         file = self.new_file(path)
@@ -91,7 +96,7 @@ class LocalFolder:
 
     def new_file(self, path: str) -> TemporaryFile:
         """Returns a file that is hidden until `publish` gives it its name."""
-        return TemporaryFile(_temporary_name(self.root / path), self._mode)
+        return TemporaryFile(_temporary_name(self.full_path(path)), self._mode)
 
     def publish(self, file: TemporaryFile, path: str, *, overwrite: bool = False, is_durable: bool = True) -> None:
         """Gives a complete file its name.
@@ -103,7 +108,7 @@ class LocalFolder:
             FileExistsError: The path is taken, and `overwrite` is false.
             OSError: The write failed. The file may exist anyway, if only its name couldn't be synced.
         """
-        target, syncs = self.root / path, is_durable and self.fsync
+        target, syncs = self.full_path(path), is_durable and self.fsync
         file.finish(sync=syncs)
         if syncs:
             self._unsynced_names.add(path)
@@ -112,7 +117,7 @@ class LocalFolder:
         else:
             _link(file.name, target)
         if syncs:
-            self._sync_names(target.parent)
+            self._sync_names(os.path.dirname(target))
             self._unsynced_names.discard(path)
 
     def link_if_low(self, file: Path, path: str) -> None:
@@ -124,8 +129,8 @@ class LocalFolder:
         # With a wide margin, because other copies may be starting, too.
         is_low = free < max(_LOW_DISK_BYTES, 8 * source.stat().st_size)
         if is_low and source.is_relative_to(self.root.resolve() / "uploads"):
-            _create_parents(self.root / path, self._mode)
-            os.link(source, self.root / path)
+            _create_parents(self.full_path(path), self._mode)
+            os.link(source, self.full_path(path))
 
     def may_be_lost(self, path: str) -> bool:
         """Whether a power loss may delete an existing file, as far as this process knows. See `confirm`."""
@@ -134,7 +139,7 @@ class LocalFolder:
     def confirm(self, path: str) -> None:
         """Makes an existing file durable: its writer may have been killed right after naming it."""
         if self.fsync:
-            file = self.root / path
+            file = self.full_path(path)
             try:
                 _sync_path(file)
             except OSError as error:
@@ -144,13 +149,14 @@ class LocalFolder:
             # After a failed sync, a folder may count as clean. Another name in it gives the disk something to write.
             other_name = _temporary_name(file)
             try:
-                other_name.touch(0o600)  # A link would fail if another writer is replacing the file.
+                # A link would fail if another writer is replacing the file.
+                os.close(os.open(other_name, os.O_WRONLY | os.O_CREAT, 0o600))
             except OSError as error:
                 # A full disk or read-only mount must not fail a restart that only finds what it stored before.
                 if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EROFS) or self.may_be_lost(path):
                     raise
             try:
-                self._sync_names(file.parent)
+                self._sync_names(os.path.dirname(file))
             finally:
                 _remove(other_name)
         self._unsynced_names.discard(path)
@@ -163,7 +169,7 @@ class LocalFolder:
             free = min(free, disk.f_favail * _MIN_FILE_BYTES)
         if free >= _LOW_DISK_BYTES:
             return False
-        for file in _entries(self.root / path):
+        for file in _entries(self.full_path(path)):
             with contextlib.suppress(FileNotFoundError):  # A temporary file.
                 used += max(file.stat().st_size, _MIN_FILE_BYTES)
             if used > max(free, _MIN_SHARE_BYTES):
@@ -172,15 +178,14 @@ class LocalFolder:
 
     async def is_folder(self, path: str) -> bool:
         async with self._lookups.acquire():
-            # Not `pathlib`, which raises disk errors, and keeps every name in memory on Python 3.12.
-            return await in_daemon_thread(os.path.isdir, f"{self.root}/{path}")
+            return await in_daemon_thread(os.path.isdir, self.full_path(path))
 
-    def _sync_names(self, folder: Path) -> None:
+    def _sync_names(self, folder: str) -> None:
         """Makes the names in a folder durable, and on first use also syncs its parents."""
         _sync_folder(folder)
         if folder not in self._synced_folders:
-            for parent in folder.parents:
-                if parent.is_relative_to(self._oldest_parent):
+            for parent in _parents(folder):
+                if len(parent) >= len(str(self._oldest_parent)):
                     _sync_folder(parent)
             self._synced_folders.add(folder)
 
@@ -192,7 +197,7 @@ class TemporaryFile:
         mode: The permissions of its folder if it is missing. The file gets the same permissions, but can't be executed.
     """
 
-    def __init__(self, name: Path, mode: int) -> None:
+    def __init__(self, name: str, mode: int) -> None:
         self.name = name
         self._mode = mode
         self._descriptor: int | None = None
@@ -240,7 +245,7 @@ class TemporaryFile:
             os.close(descriptor)
 
 
-def _entries(folder: Path | str) -> Iterator[os.DirEntry[str]]:
+def _entries(folder: str) -> Iterator[os.DirEntry[str]]:
     """Like `rglob`, but doesn't keep a folder's names in memory."""
     with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError), os.scandir(folder) as entries:
         for entry in entries:
@@ -249,37 +254,42 @@ def _entries(folder: Path | str) -> Iterator[os.DirEntry[str]]:
                 yield from _entries(entry.path)
 
 
-def _temporary_name(file: Path) -> Path:
+def _parents(path: str) -> Iterator[str]:
+    while (parent := os.path.dirname(path)) != path:
+        yield (path := parent)
+
+
+def _temporary_name(file: str) -> str:
     """A name like those of obstore's own temporary files, which its listings hide."""
-    return file.with_name(f"{file.name}#{secrets.randbits(63)}")
+    return f"{file}#{secrets.randbits(63)}"
 
 
 def _is_root() -> bool:
     return os.name == "posix" and os.geteuid() == 0
 
 
-def _create_parents(file: Path, mode: int) -> None:
-    # `mkdir(parents=True)` would create the parents with the default mode.
+def _create_parents(file: str, mode: int) -> None:
+    # `os.makedirs` would create the parents with the default mode.
     with _creating_folders if _is_root() else contextlib.nullcontext():
-        for folder in reversed([parent for parent in file.parents if not parent.exists()]):
-            folder.mkdir(mode=mode, exist_ok=True)
+        for folder in reversed([parent for parent in _parents(file) if not os.path.exists(parent)]):
+            os.makedirs(folder, mode, exist_ok=True)
             if _is_root():
                 os.close(_open_for_owner(folder, os.O_RDONLY | os.O_DIRECTORY))
 
 
-def _open_new(file: Path, mode: int) -> int:
+def _open_new(file: str, mode: int) -> int:
     _create_parents(file, mode)
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
     return (_open_for_owner if _is_root() else os.open)(file, flags, mode & 0o666)
 
 
-def _open_for_owner(path: Path, flags: int, mode: int = 0) -> int:
+def _open_for_owner(path: str, flags: int, mode: int = 0) -> int:
     """Opens a path, and gives it to the owner of its folder. Otherwise, their workflow couldn't read root's answers."""
     # With descriptors, because that user could replace any part of the path with a link in the meantime.
-    folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+    folder = os.open(os.path.dirname(path), os.O_RDONLY | os.O_DIRECTORY)
     try:
         owner = os.fstat(folder)
-        descriptor = os.open(path.name, flags | os.O_NOFOLLOW, mode, dir_fd=folder)
+        descriptor = os.open(os.path.basename(path), flags | os.O_NOFOLLOW, mode, dir_fd=folder)
     finally:
         os.close(folder)
     if owner.st_uid != 0:
@@ -288,7 +298,7 @@ def _open_for_owner(path: Path, flags: int, mode: int = 0) -> int:
     return descriptor
 
 
-def _link(file: Path, name: Path) -> None:
+def _link(file: str, name: str) -> None:
     try:
         os.link(file, name)
     except OSError as error:
@@ -297,13 +307,13 @@ def _link(file: Path, name: Path) -> None:
         raise
 
 
-def _remove(file: Path) -> None:
+def _remove(file: str) -> None:
     # A leftover is hidden and harmless.
     with contextlib.suppress(OSError):
-        file.unlink()
+        os.unlink(file)
 
 
-def _sync_folder(folder: Path) -> None:
+def _sync_folder(folder: str) -> None:
     try:
         _sync_path(folder)
     except OSError as error:
@@ -311,7 +321,7 @@ def _sync_folder(folder: Path) -> None:
             raise
 
 
-def _sync_path(path: Path) -> None:
+def _sync_path(path: str) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:
         _sync(descriptor)

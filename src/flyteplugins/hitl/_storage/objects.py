@@ -411,7 +411,7 @@ class Backend:
         """Where other programs find an object: a URL for fsspec, or a path on this machine."""
         _check_path(path)
         if self.folder is not None:
-            return str(self.folder.root / path)
+            return self.folder.full_path(path)
         url = f"{self.url.rstrip('/')}/{path}"
         return f"abfs{url[2:]}" if url.startswith("az://") else url
 
