@@ -377,6 +377,19 @@ def test_a_decision_during_the_first_load_goes_on_to_the_next_item(app: LocalApp
     heading(page, 2, 4)
 
 
+def test_key_presses_share_the_request_for_missing_items(app: LocalApp, page: Page) -> None:
+    items = hold(page, "**/items?*")
+    page.goto(f"{app.link(app.review(texts(9))).url}&item=1")
+    wait_until_held(page, items, 1)
+    for _ in range(5):
+        page.keyboard.press("j")
+    page.wait_for_timeout(300)  # More requests would have started by now.
+    assert len(items) == 1
+
+    items[0].continue_()
+    heading(page, 6, 9)
+
+
 def test_a_closed_review_shows_the_decisions(app: LocalApp, page: Page) -> None:
     request = app.review(texts(250), initial=[True] * 250)
     app.answer(request, [number % 5 != 0 for number in range(250)])

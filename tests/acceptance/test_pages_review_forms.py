@@ -402,9 +402,9 @@ def test_a_field_keeps_the_focus_if_its_own_item_loads_late(app: LocalApp, page:
         page.get_by_role("button", name="Save and continue").click()
     held = hold(page, "**/items?*")
     page.get_by_role("button", name="Undo").click()
-    wait_until_held(page, held, 2)
+    wait_until_held(page, held, 1)
     page.get_by_label("Customer").click()
-    held[0].continue_()
+    page.unroute("**/items?*")  # This lets them continue.
 
     expect(page.get_by_label("Customer")).to_have_value("Firm 0")
     expect(page.get_by_label("Customer")).to_be_focused()

@@ -18,6 +18,7 @@ class ReviewItems extends Map {
     this.titles = new Map(); // Titles stay cached after their items are dropped.
     this.batches = [];
     this.fetching = null;
+    this.loads = new Map();
     // An item's form contains its decision. So each change starts a new version, and older forms are loaded again.
     this.version = 0;
     this.allChangedIn = 0;
@@ -53,7 +54,14 @@ class ReviewItems extends Map {
     this.fetching = this.fetch(start).catch(() => {}).finally(() => { this.fetching = null; });
   }
 
-  async fetch(start) {
+  // Callers share a request. Otherwise, each key press during an outage would add one.
+  fetch(start) {
+    const key = `${start} ${this.version}`;
+    if (!this.loads.has(key)) this.loads.set(key, this.load(start).finally(() => this.loads.delete(key)));
+    return this.loads.get(key);
+  }
+
+  async load(start) {
     await connection.check();
     const { version } = this;
     const reply = await readFresh(this.addressOf({ start, count: ITEMS_AT_ONCE }));
