@@ -402,6 +402,8 @@ class Retries:
             return await self.loop.run(repeat)
         finally:
             self.running.discard(repeat)
+            if not self.running:
+                self._down_since = None
 
     async def _repeat(self, work: Callable[[], Awaitable[T]], goal: str) -> T:
         began = since = time.monotonic()
@@ -425,7 +427,7 @@ class Retries:
                     seconds = min(seconds, limit)
                     logger.warning("Can't %s yet. Trying again for up to %g seconds. %s", goal, seconds, error)
             else:
-                if self._down_since is not None:
+                if failures and self._down_since is not None:  # Other calls may succeed from a cache.
                     logger.warning("Available again after %.0f seconds.", time.monotonic() - self._down_since)
                     self._down_since = None
                 return result
