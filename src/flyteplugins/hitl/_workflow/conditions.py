@@ -254,7 +254,7 @@ class Conditions:
         elif response.status == "completed":  # At the deadline, Flyte's own timeout closes the condition.
             kind, value = _kind(form), True if form.takes_secrets else response.value
             if kind == "str":
-                value = truncate(clean(await in_thread(form.text, value)), 1000)
+                value = clean(truncate(await in_thread(form.text, value), 1000))
             if isinstance(value, int) and not -(2**63) <= value < 2**63:
                 await self._flyte.abort(action, "The question was answered with a number that is too large for Flyte.")
             else:
