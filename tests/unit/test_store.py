@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
 import math
+import os
 import resource
 from functools import partial
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from obstore.store import S3Store
@@ -17,6 +19,7 @@ from flyteplugins.hitl._core.concurrency import store_loop, store_slot
 from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._flyte.context import open_store
 from flyteplugins.hitl._storage import objects
+from flyteplugins.hitl._storage.folders import LocalFolder
 from flyteplugins.hitl._storage.objects import Backend, MemoryBackend, folder_at, url_problem, without_secrets
 from flyteplugins.hitl._storage.store import AppendOnlyLog, Store
 from flyteplugins.hitl.errors import InvalidParameter, StoreUnavailable
@@ -35,6 +38,43 @@ from tests.unit.fake_stores import Note, note
 )
 def test_urls_are_shown_without_secrets(url: str, shown: str) -> None:
     assert without_secrets(url) == shown
+
+
+@pytest.mark.asyncio
+async def test_a_listing_that_timed_out_does_not_block_the_credentials(monkeypatch: pytest.MonkeyPatch) -> None:
+    is_back = asyncio.Event()
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Both the credential service and the store."""
+        await reader.readuntil(b"\r\n\r\n")
+        if is_back.is_set():
+            token = b'{"access_token": "token", "expires_in": 3600}'
+            head = b'HTTP/1.1 200 OK\r\nETag: "1"\r\nConnection: close\r\nContent-Length: %d\r\n\r\n' % len(token)
+            writer.write(head + token)
+        await reader.read()
+        writer.close()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        monkeypatch.setenv("GCE_METADATA_HOST", address)
+        backend = Backend.at("gs://bucket", {"base_url": f"http://{address}", "client_options": {"allow_http": True}})
+        with monkeypatch.context() as patch:
+            shorten(patch, store_call=0.3)
+            with pytest.raises(StoreUnavailable) as kept:  # Its traceback refers to the listing.
+                await anext(backend.list_objects("requests"))
+        is_back.set()
+
+        await backend.put("note", b"", "overwrite")
+        assert "no answer" in str(kept.value)
+
+
+def test_a_disk_error_does_not_look_like_a_missing_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Creating the folder would fail with an error that isn't worth a retry."""
+    (tmp_path / "requests").mkdir()
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "stat", Mock(side_effect=OSError(errno.EIO, "Input/output error")))
+        with pytest.raises(OSError, match="Input/output"):
+            LocalFolder(tmp_path).write("requests/note", [b""])
 
 
 @pytest.mark.asyncio

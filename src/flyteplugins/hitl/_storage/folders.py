@@ -268,11 +268,21 @@ def _is_root() -> bool:
     return os.name == "posix" and os.geteuid() == 0
 
 
+def _is_missing(path: str) -> bool:
+    """Unlike `os.path.exists`, this raises disk errors, so that the caller tries again."""
+    try:
+        os.stat(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return True
+    return False
+
+
 def _create_parents(file: str, mode: int) -> None:
     # `os.makedirs` would create the parents with the default mode.
     with _creating_folders if _is_root() else contextlib.nullcontext():
-        for folder in reversed([parent for parent in _parents(file) if not os.path.exists(parent)]):
-            os.makedirs(folder, mode, exist_ok=True)
+        for folder in reversed([parent for parent in _parents(file) if _is_missing(parent)]):
+            with contextlib.suppress(FileExistsError):  # Another process was faster.
+                os.mkdir(folder, mode)
             if _is_root():
                 os.close(_open_for_owner(folder, os.O_RDONLY | os.O_DIRECTORY))
 

@@ -322,7 +322,8 @@ class Backend:
             try:
                 with panics_as_errors():
                     return await anext(listing, None)
-            except ERRORS:
+            except BaseException:
+                # Also after a timeout. A listing that was renewing the credentials blocks all calls until it's freed.
                 listing = None
                 raise
 
