@@ -46,10 +46,12 @@ from ..errors import (
 from .bodies import DecisionBody, EditForm, FormAttempt, FormBody, ReviewForm
 from .inbox import inbox_query
 from .rendering import markup, render
-from .state import state_of
+from .state import ANYONE, state_of
 from .views import form_page, outcome_page
 
 logger = logging.getLogger("flyteplugins.hitl.app")
+
+_MAX_ANONYMOUS_CHARACTERS = 20_000
 
 _MEDIA_TYPE = "application/problem+json"
 _SCHEMA = "#/components/schemas/{model}"
@@ -241,7 +243,7 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
         is_review = request is not None and request.question.review is not None
         if request is not None and isinstance(error, InvalidAnswer) and not is_review:
             return await form_page(http_request, request, body, error.errors, status=error.status)
-        if isinstance(error, (StoreUnavailable, TooManyRequests)):
+        if isinstance(error, (StoreUnavailable, TooManyRequests)) and _may_send_back(http_request, body):
             secrets = (
                 frozenset() if request is None else await in_thread(form_to_fill(request).secret_names, body.entries)
             )
@@ -264,6 +266,16 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
         uploads=uploads,
         to_inbox=inbox_query(http_request),
     )
+
+
+def _may_send_back(http_request: HttpRequest, body: FormBody) -> bool:
+    """Whether an error page may contain a form, which can make the page 25 times as long as the form.
+
+    Without valid credentials, it must be short. Nobody has those while the app can't read its signing key.
+    """
+    if getattr(http_request.state, "owner", ANYONE) != ANYONE:
+        return True
+    return sum(len(name) + len(text) + 20 for name, text in body.entries) < _MAX_ANONYMOUS_CHARACTERS
 
 
 async def _format_submitted(http_request: HttpRequest, body: FormBody, request: Request) -> str:
