@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import threading
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -11,6 +12,7 @@ import pytest
 from pydantic import JsonValue
 from starlette.requests import HTTPConnection
 
+from flyteplugins.hitl._core.concurrency import Slots
 from flyteplugins.hitl._core.settings import Settings
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._events.uploads import store_table, validate_changes
@@ -68,6 +70,39 @@ async def test_requests_with_large_answers_run_one_at_a_time_and_let_small_ones_
     await asyncio.sleep(0)
     async with limits.large_answers.acquire():
         assert sorted(running) == list("abcdefgh")
+
+
+@pytest.mark.anyio
+async def test_a_question_with_a_large_answer_runs_nothing_else() -> None:
+    limits, events = Limits(), list[str]()
+
+    async def run(name: str, slots: Slots, *, is_large: bool) -> None:
+        async with limits.metered("question", slots):
+            await asyncio.sleep(0)
+            if is_large:
+                await reserve_memory()
+            events.append(name)
+            await asyncio.sleep(0.1)
+            events.append(name)
+
+    reads = [run(name, limits.reads, is_large=name == "large read") for name in ("page", "large read", "next page")]
+    await asyncio.gather(*reads, run("large answer", limits.answers, is_large=True))
+    assert events[::2] == events[1::2]
+
+
+@pytest.mark.anyio
+async def test_large_and_small_requests_of_many_questions_all_finish() -> None:
+    limits, chance = Limits(), random.Random(0)
+
+    async def run() -> None:
+        async with limits.metered(str(chance.randrange(40)), chance.choice([limits.reads, limits.answers])):
+            await asyncio.sleep(0)
+            if chance.random() < 0.7:
+                await reserve_memory()
+            async with limits.pages.acquire():
+                await asyncio.sleep(0)
+
+    await asyncio.wait_for(asyncio.gather(*(run() for _ in range(300))), 120)
 
 
 @pytest.mark.anyio

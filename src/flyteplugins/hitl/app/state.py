@@ -94,6 +94,9 @@ class Limits:
         self.answers = Slots(4)
         self.large_answer_queue = Slots(16)  # They wait here, out of the way of small requests.
         self.large_answers = Slots(1)  # Sent or stored. One takes seconds, and up to 250 MB. Never for `ANYONE`.
+        self.running = Slots(
+            2 * _MAX_CONNECTIONS
+        )  # Each owner has two: to read and to answer. A large answer takes both.
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
         self.listings = Slots(2)
         self.downloads = Slots(16)  # Each reads one chunk.
@@ -110,11 +113,12 @@ class Limits:
                 await asyncio.sleep(self._anyone_paid_at - _ANYONE_FREE_DEBT_SECONDS - time.monotonic())
             while self.must_pause(owner):  # noqa: ASYNC110
                 await asyncio.sleep(0.1)
-            async with AsyncExitStack() as slot:
+            async with AsyncExitStack() as slot, AsyncExitStack() as running:
                 await slot.enter_async_context(slots.acquire(owner))
+                await running.enter_async_context(self.running.acquire((owner, slots)))
                 began, used, waits = time.monotonic(), time.process_time(), [0.0]
                 try:
-                    with self._limit_memory(owner, slot, waits):
+                    with self._limit_memory(owner, slot, running, waits):
                         yield
                 finally:
                     # Not the CPU time, because the app may only get part of a core.
@@ -127,7 +131,9 @@ class Limits:
                         self.charge(owner, seconds)
 
     @contextmanager
-    def _limit_memory(self, owner: str, slot: AsyncExitStack, waits: list[float]) -> Iterator[None]:
+    def _limit_memory(
+        self, owner: str, slot: AsyncExitStack, running: AsyncExitStack, waits: list[float]
+    ) -> Iterator[None]:
         """Makes `reserve_memory` trade `slot` for the slot for large answers, and keeps that one until the block ends.
 
         A separate task holds the slot, because several tasks of a request may ask for it, and some outlive the request.
@@ -137,12 +143,20 @@ class Limits:
         may_continue = asyncio.Event()
 
         async def hold() -> None:
+            await running.aclose()  # The large answer that is next may be waiting for this.
             async with self.large_answer_queue.acquire():
                 await slot.aclose()
-                async with self.large_answers.acquire(owner):
-                    await in_thread(release_free_memory)  # What the last large answer has left.
+                async with (
+                    self.large_answers.acquire(owner),
+                    # Otherwise, one link could have a large answer and a large page in memory at once.
+                    self.running.acquire((owner, self.reads)),
+                    self.running.acquire((owner, self.answers)),
+                ):
+                    await in_thread(release_free_memory)  # What earlier requests have left.
                     may_continue.set()
-                    await asyncio.Future()
+                    with suppress(asyncio.CancelledError):
+                        await asyncio.Future()
+                    await in_thread(release_free_memory)  # Before a page adds to it.
 
         async def reserve() -> None:
             nonlocal holder
