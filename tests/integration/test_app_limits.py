@@ -889,14 +889,15 @@ def test_large_answer_does_not_wait_for_another_link(broken: FaultySite, encodin
         broken.proxy.clear()
 
 
-def test_an_outage_only_sends_a_long_form_back_to_someone_with_credentials(broken: FaultySite) -> None:
+@pytest.mark.parametrize("field", ["value", "comment"])
+def test_an_outage_only_sends_a_long_form_back_to_someone_with_credentials(broken: FaultySite, field: str) -> None:
     site, text = broken.site, "x" * 30_000
     link = site.ask(str)
     site.client.get(link.form_url).raise_for_status()
     broken.proxy.fail(matching("GET", link.request_id[-10:]), Fault.status(403), ALWAYS)
     try:
         for token, is_sent_back in ((link.token, True), ("wrong", False)):
-            reply = site.client.post("/submit", data={"request_id": link.request_id, "token": token, "value": text})
+            reply = site.client.post("/submit", data={"request_id": link.request_id, "token": token, field: text})
             assert (reply.status_code, text in reply.text) == (503, is_sent_back)
     finally:
         broken.proxy.clear()

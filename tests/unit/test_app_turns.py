@@ -73,7 +73,7 @@ async def test_requests_with_large_answers_run_one_at_a_time_and_let_small_ones_
 
 
 @pytest.mark.anyio
-async def test_a_question_with_a_large_answer_runs_nothing_else() -> None:
+async def test_a_questions_pages_wait_for_its_large_answer() -> None:
     limits, events = Limits(), list[str]()
 
     async def run(name: str, slots: Slots, *, is_large: bool) -> None:

@@ -271,11 +271,12 @@ async def _page(http_request: HttpRequest, error: HitlError) -> HttpResponse:
 def _may_send_back(http_request: HttpRequest, body: FormBody) -> bool:
     """Whether an error page may contain a form, which can make the page 25 times as long as the form.
 
-    Without valid credentials, it must be short. Nobody has those while the app can't read its signing key.
+    Without valid credentials, only short forms are sent back. The app can't check credentials without its signing key.
     """
     if getattr(http_request.state, "owner", ANYONE) != ANYONE:
         return True
-    return sum(len(name) + len(text) + 20 for name, text in body.entries) < _MAX_ANONYMOUS_CHARACTERS
+    others = ((name, str(getattr(body, name))) for name in body.text_fields())
+    return sum(len(name) + len(text) + 20 for name, text in (*body.entries, *others)) < _MAX_ANONYMOUS_CHARACTERS
 
 
 async def _format_submitted(http_request: HttpRequest, body: FormBody, request: Request) -> str:

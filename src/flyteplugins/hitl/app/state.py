@@ -94,9 +94,8 @@ class Limits:
         self.answers = Slots(4)
         self.large_answer_queue = Slots(16)  # They wait here, out of the way of small requests.
         self.large_answers = Slots(1)  # Sent or stored. One takes seconds, and up to 250 MB. Never for `ANYONE`.
-        self.running = Slots(
-            2 * _MAX_CONNECTIONS
-        )  # Each owner has two: to read and to answer. A large answer takes both.
+        # One read and one answer per owner. A large request takes both.
+        self.running = Slots(2 * _MAX_CONNECTIONS)
         self.pages = Slots(2)  # Each takes up to a second and 50 MB.
         self.listings = Slots(2)
         self.downloads = Slots(16)  # Each reads one chunk.
@@ -143,7 +142,7 @@ class Limits:
         may_continue = asyncio.Event()
 
         async def hold() -> None:
-            await running.aclose()  # The large answer that is next may be waiting for this.
+            await running.aclose()  # The next large request may be waiting for this.
             async with self.large_answer_queue.acquire():
                 await slot.aclose()
                 async with (
@@ -154,7 +153,7 @@ class Limits:
                 ):
                     await in_thread(release_free_memory)  # What earlier requests have left.
                     may_continue.set()
-                    with suppress(asyncio.CancelledError):
+                    with suppress(asyncio.CancelledError):  # That's how the request says that it has ended.
                         await asyncio.Future()
                     await in_thread(release_free_memory)  # Before a page adds to it.
 
