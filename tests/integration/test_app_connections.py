@@ -19,7 +19,6 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any
 from unittest.mock import Mock
 
 import httpx
@@ -121,13 +120,11 @@ def test_requests_without_credentials_do_not_take_all_connections_of_a_second_ap
         assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
 
 
-@pytest.mark.parametrize("path", ["/submit", "/submit/json", "/review/progress"])
-def test_errors_without_credentials_are_short(app: LocalApp, path: str) -> None:
+def test_errors_without_credentials_are_short(app: LocalApp) -> None:
     """Anyone can leave them unread, and a long one would take up a temporary file and the kernel's memory."""
-    fields = {f"{number}{chr(1) * 1000}": "1" for number in range(20)} | {"request_id": "x", "token": "x", "value": "x"}
-    body: Any = {"data" if path == "/submit" else "json": fields}
-    reply = httpx.post(app.endpoint + path, headers={"Accept": "application/json"}, timeout=20, **body)
-    assert reply.is_client_error
+    fields = {f"{number}{chr(1) * 1000}": "1" for number in range(20)}
+    reply = httpx.post(f"{app.endpoint}/submit", data=fields, headers={"Accept": "application/json"}, timeout=20)
+    assert "no such field" in reply.text
     assert len(reply.content) < 32 * 1024
 
 

@@ -241,16 +241,21 @@ def test_the_app_uses_the_system_allocator(site: Site) -> None:
     assert b"PYTHONMALLOC=malloc" in Path(f"/proc/{site.pid}/environ").read_bytes().split(b"\0")
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
-def test_a_resubmitted_review_is_only_in_memory_once(tmp_path: Path) -> None:
-    """These decisions parse to about 45 MB."""
+def deep_decision(branches: int) -> dict[str, object]:
+    """Short JSON that takes about 6 kB of memory for each branch."""
     nested: dict[str, object] = {}
     for _ in range(30):
         nested = {"a": nested}
+    return dict.fromkeys("abcdefgh"[:branches], nested)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
+def test_a_resubmitted_review_is_only_in_memory_once(tmp_path: Path) -> None:
+    """These decisions parse to about 45 MB."""
     with running_site(str(tmp_path / "store"), tmp_path) as site:
         link, before = site.review(range(1_000), dict, validate=bool), memory_of(site)
         access = {"request_id": link.request_id, "token": link.token}
-        decisions = [{"items": [*range(1_000)], "value": dict.fromkeys("abcdefgh", nested)}]
+        decisions = [{"items": [*range(1_000)], "value": deep_decision(8)}]
         site.client.post("/review/progress", json={**access, "decisions": decisions}, timeout=60).raise_for_status()
         form = {**access, "seen": "1", "idempotency_key": "key"}
         assert site.client.post("/review/submit", data=form, timeout=60).status_code == 303
@@ -264,12 +269,9 @@ def test_a_resubmitted_review_is_only_in_memory_once(tmp_path: Path) -> None:
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of another process")
 def test_the_inbox_does_not_parse_a_large_answer(tmp_path: Path) -> None:
     """These decisions parse to about 20 MB."""
-    nested: dict[str, object] = {}
-    for _ in range(30):
-        nested = {"a": nested}
     with running_site(str(tmp_path / "store"), tmp_path) as site:
         link = site.review(range(1_000), dict)
-        assert site.send_json(link, [dict.fromkeys("abcd", nested)] * 1_000).status_code == 200
+        assert site.send_json(link, [deep_decision(4)] * 1_000).status_code == 200
         before = reset_peak_memory(site)
         assert "too long to show" in site.client.get(f"/?inbox={site.inbox_key(link)}&closed=true").text
         assert memory_of(site) - before < 10 * MB
