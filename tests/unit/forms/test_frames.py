@@ -148,6 +148,16 @@ class TestPandas:
         with pytest.raises(InvalidParameter, match="can't select: no kernel"):
             table_of(pd.DataFrame({"a": View(np.array([1]), np.array([False]))}, copy=False))
 
+    def test_rows_cannot_be_added_if_pandas_cannot_extend_a_column(self) -> None:
+        class Fixed(pd.arrays.PeriodArray):  # Like a dictionary from pyarrow that contains a null.
+            @classmethod
+            def _concat_same_type(cls, *_: Any, **__: Any) -> Any:
+                raise NotImplementedError("no kernel")
+
+        table = table_of(pd.DataFrame({"a": Fixed(np.array([1]), pd.PeriodDtype("D"))}, copy=False))
+
+        assert "“a” can't be edited or left empty" in reasons(table, {"added": [[None]]})["added"]
+
     def test_rows_cannot_be_added_if_they_would_need_a_label(self) -> None:
         for index in (["x"], pd.date_range("2026-01-01", periods=1), pd.Index([2**63 - 5])):
             table = table_of(pd.DataFrame({"a": [1]}, index=index))

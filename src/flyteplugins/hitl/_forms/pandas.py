@@ -105,7 +105,8 @@ def _describe_column(series: pd.Series[Any]) -> dict[str, Any]:
     if isinstance(dtype, pd.CategoricalDtype):
         choices = tuple(map(as_text, dtype.categories))
         is_clear = choices and len(set(choices)) == len(choices) and all(map(str.strip, choices))
-        return {"kind": "choice", "choices": choices} if is_clear else {"kind": "other"}
+        if is_clear and _can_add_empty_cell(series):
+            return {"kind": "choice", "choices": choices}
     if isinstance(dtype, pd.DatetimeTZDtype) and find_zone(str(dtype.tz)):
         return {"kind": "datetime", "unit": dtype.unit, "zone": str(dtype.tz)}
     if isinstance(dtype, np.dtype) and dtype.kind == "M" and np.datetime_data(dtype)[0] in DIGITS:
@@ -115,15 +116,17 @@ def _describe_column(series: pd.Series[Any]) -> dict[str, Any]:
         if found == "date" and not all(type(value) is date for value in series.dropna()):
             return {"kind": "other"}
         return {"kind": {"string": "str", "empty": "str", "boolean": "bool", "date": "date"}.get(found, "other")}
-    return {"kind": "other", "nullable": _can_be_empty(dtype)}
+    return {"kind": "other", "nullable": _can_add_empty_cell(series)}
 
 
-def _can_be_empty(dtype: Any) -> bool:
+def _can_add_empty_cell(series: pd.Series[Any]) -> bool:
+    dtype = series.dtype
     if isinstance(dtype, pd.ArrowDtype) and re.search(r"fixed_(size_list|shape_tensor|size_binary\[\d{3})", str(dtype)):
         return False  # An empty cell takes as much memory as a full one, so new rows could use up all memory.
     try:
-        return bool(pd.Series([None], dtype=dtype).dtype == dtype)
-    except (TypeError, ValueError):
+        longer = pd.concat([series, pd.Series([None], dtype=dtype)], ignore_index=True)
+        return bool(longer.take([0, len(series)]).dtype == dtype)
+    except (TypeError, ValueError, NotImplementedError):
         return False
 
 
