@@ -5,8 +5,9 @@ from __future__ import annotations
 import html
 import re
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from datetime import datetime, timezone
+from pathlib import Path
 from urllib.parse import urljoin
 
 import httpx
@@ -15,8 +16,9 @@ import pytest
 from pydantic import SecretStr
 
 from tests.support.pages import check_security_headers, parse_page, parse_problem
-from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, Headers, matching
-from tests.support.sites import ALWAYS, FaultySite, local_app
+from tests.support.proxies import NO_SUCH_KEY, Fault, FaultProxy, Headers, fault_proxy, matching
+from tests.support.sites import ALWAYS, FaultySite, local_app, running_site
+from tests.support.stores import RunningStore
 
 
 def assert_unavailable(reply: httpx.Response) -> None:
@@ -59,7 +61,9 @@ def test_a_review_can_be_sent_again_after_an_outage(broken: FaultySite) -> None:
     assert (outcome.value, outcome.comment) == ([None, True], "why")
 
 
-def test_another_app_confirms_no_decision_during_a_submission(broken: FaultySite) -> None:
+def test_another_app_confirms_no_decision_during_a_submission(
+    broken: FaultySite, s3_server: RunningStore, tmp_path: Path
+) -> None:
     link = broken.site.review(["a"], allow_partial=True)
     access = {"request_id": link.request_id, "token": link.token}
     outcome, is_writing, may_write = matching("PUT", "/responses/"), threading.Event(), threading.Event()
@@ -70,18 +74,32 @@ def test_another_app_confirms_no_decision_during_a_submission(broken: FaultySite
             may_write.wait(60)
         return False
 
+    def post(endpoint: str, action: str, **fields: str) -> int:
+        return httpx.post(f"{endpoint}/review/{action}", data=access | fields, timeout=60).status_code
+
     broken.proxy.fail(hold_outcome, Fault.reset())
-    with local_app(broken.site.store) as other, ThreadPoolExecutor(1) as thread:
+    with (
+        local_app(broken.site.store) as other,
+        fault_proxy(s3_server.port) as proxy,
+        running_site(broken.site.store, tmp_path, environment=proxy.environment(s3_server)) as third,
+        ThreadPoolExecutor(2) as threads,
+    ):
         other.clock.advance_to(datetime.now(timezone.utc))
-        submitted = thread.submit(broken.site.client.post, "/review/submit", data=access | {"seen": "0"})
+        submitted = threads.submit(post, broken.site.url, "submit", seen="0")
         assert is_writing.wait(60)
-        for sent, status in (({"seen": "9"}, 409), ({"seen": "0", "comment": "x" * 5001}, 422)):
-            assert httpx.post(f"{other.endpoint}/review/submit", data=access | sent, timeout=60).status_code == status
-        saved = httpx.post(f"{other.endpoint}/review/decide", data=access | {"item": "1", "value": "true"}, timeout=60)
+        # Also after another submission has failed, because the first decision came in while it was starting.
+        proxy.fail(matching("PUT", "/submitting/"), Fault.delay(60))
+        failed = threads.submit(post, third.url, "submit", seen="0")
+        while not any("/submitting/" in path for _, path in proxy.requests):
+            assert not wait([failed], 0.01).done
+        saved = [post(other.endpoint, "decide", item="1", value="true")]
+        proxy.clear()
+        assert failed.result() == 409
+        saved.append(post(other.endpoint, "decide", item="1", value="false"))
         may_write.set()
-        assert submitted.result().status_code == 303
+        assert submitted.result() == 303
     assert link.wait() == [None]
-    assert saved.status_code == 429
+    assert saved == [429, 429]
 
 
 def test_a_closed_review_is_not_submitted_again(broken: FaultySite) -> None:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import pickle
+import re
 import threading
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import partial
 from itertools import accumulate, chain, islice, pairwise
 from operator import attrgetter
@@ -47,7 +49,6 @@ from .._storage.records import (
     Review,
     RowOrigins,
     Snapshot,
-    Submitting,
     Versions,
     canonical_json,
 )
@@ -84,7 +85,7 @@ DECISION_LIMITS = (
 _MAX_ROWS_BYTES = 1024 * 1024  # Enough for a few lists in each of 10,000 decisions.
 _CLEANUP_SECONDS = 2.0
 
-_SUBMITTING_TTL = timedelta(seconds=30)
+_SUBMITTING_SECONDS = 30
 """How long a submission may still arrive after its app has crashed, or its write has timed out."""
 
 
@@ -152,14 +153,14 @@ async def save_decisions(
     state, ignored = await service.progress.add(request.request_id, batch, review_of(request).count)
     del decided, rows, batch  # `check_open` may have two copies of the outcome in memory.
     # If the review was closed meanwhile, these decisions may not be part of the outcome, so don't confirm them.
-    submitting = await service.store.read(_submitting_path(request.request_id), Submitting)
+    is_submitting = await _is_submitting(service, request)
     latest = await service.latest_check(request)
     await service.check_open(request)
     if latest is not None and latest.is_open:
         raise TooManyRequests(
             "This review was submitted, and the workflow is checking it. Later decisions only count if it's rejected."
         )
-    if submitting is not None and abs(await service.now(is_required=True) - submitting.started_at) < _SUBMITTING_TTL:
+    if is_submitting:
         raise TooManyRequests("This review is being submitted. Later decisions only count if that fails.")
     return state, ignored
 
@@ -192,7 +193,7 @@ async def submit_review(
         if await _is_resend(request, state, sent, outcome):
             return outcome
         raise await closed_error(request, outcome)
-    # A submission that can't succeed must not delete another's marker.
+    # A submission that can't succeed shouldn't hold up other people's decisions.
     await _state_to_submit(service, request, seen)
     sent.validate_comment()
     async with _submitting(service, request):
@@ -231,11 +232,13 @@ async def _state_to_submit(service: Service, request: Request, seen: int) -> Rev
 async def _submitting(service: Service, request: Request) -> AsyncIterator[None]:
     """Tells other apps not to confirm decisions while the block runs.
 
-    They write a decision and then read this marker. The block reads the decisions after the marker is written. So
-    either the block sees the decision, or they see the marker.
+    They write a decision and then look for markers. The block reads the decisions after its marker is written. So
+    either the block sees the decision, or they see the marker. Each submission has its own, so that one that fails
+    doesn't delete another's.
     """
-    path, now = _submitting_path(request.request_id), await service.now(is_required=True)
-    await service.store.overwrite(path, Submitting(nonce=new_nonce(), request_id=request.request_id, started_at=now))
+    now = await service.now(is_required=True)
+    path = f"{_submitting_folder(request.request_id)}/{math.ceil(now.timestamp())}-{new_nonce()}"
+    await service.store.write_bytes(path)
 
     async def delete() -> None:
         with suppress(StoreError):  # It expires anyway.
@@ -250,6 +253,16 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
     finally:
         if not may_arrive:
             await asyncio.wait([asyncio.create_task(delete())], timeout=_CLEANUP_SECONDS)  # A person is waiting.
+
+
+async def _is_submitting(service: Service, request: Request) -> bool:
+    """Whether any app has a marker from `_submitting` that hasn't expired."""
+    paths = [path async for path in service.store.paths(_submitting_folder(request.request_id))]
+    starts = [int(found[1]) for path in paths if (found := re.search(r"/(\d+)-[^/]+$", path))]
+    if not starts:
+        return False
+    now = await service.now(is_required=True)
+    return any(abs(now.timestamp() - start) < _SUBMITTING_SECONDS for start in starts)
 
 
 async def changed_suggestions(service: Service, request: Request, response: Response) -> tuple[Change, ...]:
@@ -745,8 +758,8 @@ def _batch_path(request_id: str, number: int) -> str:
     return f"progress/{request_id}/{number:08d}.json"
 
 
-def _submitting_path(request_id: str) -> str:
-    return f"submitting/{request_id}.json"
+def _submitting_folder(request_id: str) -> str:
+    return f"submitting/{request_id}"
 
 
 def _snapshot_path(request_id: str, number: int) -> str:

@@ -409,12 +409,6 @@ class Heartbeat(RequestRecord):
 # The progress of a review
 
 
-class Submitting(RequestRecord):
-    """Shows that an app is submitting a review right now."""
-
-    started_at: UtcDatetime
-
-
 class RejectedDecisions(RequestRecord):
     """The items whose decisions failed validation at the deadline. Stored, so that a restart gets the same ones."""
 
