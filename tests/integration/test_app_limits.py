@@ -468,14 +468,29 @@ def test_queued_requests_cannot_hold_many_headers(broken: FaultySite) -> None:
         broken.proxy.clear()
 
 
+def test_requests_with_many_headers_cannot_fail_readiness_checks(broken: FaultySite) -> None:
+    site, sent = broken.site, b"GET /ready HTTP/1.1\r\n" + b"a:b\r\n" * 454 + b"\r\n"
+    broken.proxy.fail(matching("GET", "signing.json"), Fault.delay(60), ALWAYS)
+    with ExitStack() as stack:
+        clients = [stack.enter_context(begun(site, sent)) for _ in range(10)]
+        assert select.select(clients, [], [], 60)[0]
+        check = stack.enter_context(begun(site, b"GET /ready HTTP/1.1\r\nHost: localhost\r\nAccept: */*\r\n\r\n"))
+        assert site.client.get("/health").status_code == 200  # So the check has arrived.
+        broken.proxy.clear()
+        assert check.recv(12) == b"HTTP/1.1 200"
+
+
 def test_bodies_are_not_parsed_before_their_turn(broken: FaultySite) -> None:
     def post(body: str) -> socket.socket:
         return begun(broken.site, f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
 
+    # Earlier tests leave requests without credentials in the queue, and the app refuses more if it's full.
+    while broken.site.client.post("/submit/json", json={"request_id": UNKNOWN_ID, "value": 1}).status_code == 429:
+        time.sleep(0.1)
     broken.proxy.fail(matching("GET", "b" * 10), Fault.delay(60), ALWAYS)
-    with post(json.dumps({"request_id": "b" * 26, "value": 1})):
+    with post(json.dumps({"request_id": "b" * 26, "value": 1})) as first:
         while not any("b" * 10 in path for _, path in broken.proxy.requests):
-            time.sleep(0.01)
+            assert not select.select([first], [], [], 0.01)[0], first.recv(1_000)
         with post("not JSON" * 1_000) as waiting, selectors.DefaultSelector() as replies:
             replies.register(waiting, selectors.EVENT_READ)
             assert not replies.select(0.3)

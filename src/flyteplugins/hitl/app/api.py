@@ -24,6 +24,7 @@ from ..errors import FieldError, InvalidAnswer, StoreError, TooManyRequests
 from .bodies import AnswerBody, SentAnswer, read_json_as
 from .problems import Outcome, body_schema
 from .state import (
+    ANYONE,
     PROOF_SECONDS,
     READINESS_CHECKS,
     AppState,
@@ -41,6 +42,7 @@ from .state import (
 
 router = APIRouter()
 
+_MAX_CHECK_HEAD_PARTS = 16  # Load balancers send about five headers.
 _TURN_SECONDS = 2.0  # A page needs the proof soon, even without the status.
 
 
@@ -206,7 +208,9 @@ async def health(http_request: HttpRequest) -> Health:
 @router.get("/ready", summary="Check that the app can use its store")
 async def ready(http_request: HttpRequest) -> Ready:
     """Reads from the store each time, and writes to it once a minute. Don't restart the app when this fails."""
-    admit(http_request, READINESS_CHECKS)
+    # Otherwise, a few requests with many headers could use up the share of real checks.
+    is_short = getattr(http_request.state, "head_parts", 0) <= _MAX_CHECK_HEAD_PARTS
+    admit(http_request, READINESS_CHECKS if is_short else ANYONE)
     state = state_of(http_request)
 
     async def check() -> str:
