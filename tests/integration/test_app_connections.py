@@ -312,6 +312,7 @@ def test_another_user_cannot_push_out_a_new_connection(tmp_path: Path, user: int
 
 
 HEALTH_CHECK = b"GET /health HTTP/1.1\r\n\r\n"
+TCP_MD5SIG = 14
 
 
 @contextmanager
@@ -354,28 +355,64 @@ def send_raw(source: tuple[str, int], target: tuple[str, int], number: int, ackn
         raw.sendto(header + struct.pack("!H2x", checksum) + data, (target[0], 0))
 
 
+def send_and_lose(client: socket.socket, data: bytes) -> None:
+    """Signs a packet, so that the other end drops it. Linux sends it again later. See `tcp_md5sig` in linux/tcp.h."""
+    address = struct.pack("=H2x4s", socket.AF_INET, socket.inet_aton("127.0.0.1"))
+    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    client.setsockopt(socket.IPPROTO_TCP, TCP_MD5SIG, struct.pack("=128s2xH4x80s", address, 3, b"key"))
+    client.sendall(data)
+    client.setsockopt(socket.IPPROTO_TCP, TCP_MD5SIG, struct.pack("=128s88x", address))
+
+
 @pytest.mark.skipif(sys.platform != "linux" or os.getuid() != 0, reason="sends a raw packet")
-@pytest.mark.parametrize("attack", ["write before it's accepted", "write later", "replace the app's end"])
+@pytest.mark.parametrize("attack", ["write at once", "replace the app's end", "replace a lost start", "write the end"])
 def test_a_connection_that_someone_else_has_written_into_is_refused(tmp_path: Path, attack: str) -> None:
     """A raw packet stands in for one from another user's socket, which takes seconds of preparation."""
     incoming = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP)
     incoming.settimeout(20)
     incoming.bind(("127.0.0.77", 0))  # From now on, it doesn't get the packets of other tests.
     with incoming, running_script(tmp_path) as (script, port), ExitStack() as stack:
-        server = ("127.0.0.1", port)
-        with nullcontext() if attack == "write later" else paused(script):
+        server, start, end = ("127.0.0.1", port), HEALTH_CHECK[:4], HEALTH_CHECK[4:]
+
+        def let_the_app_read() -> None:
+            httpx.get(f"http://127.0.0.1:{port}/health", timeout=20)
+
+        with paused(script) if attack in ("write at once", "replace the app's end") else nullcontext():
             client = stack.enter_context(socket.create_connection(server, 20, ("127.0.0.77", 0)))
             while (packet := struct.unpack_from("!20xH2xII", incoming.recv(100)))[0] != port:
                 pass
             _, theirs, ours = packet  # The sequence numbers of the handshake.
-            if attack == "write later":
-                httpx.get(f"http://127.0.0.1:{port}/health", timeout=20)
-            if attack == "replace the app's end":  # Then the client has received a reply that this end didn't send.
+            if attack == "write at once":
+                send_raw(client.getsockname(), server, ours, theirs + 1, start)
+                client.sendall(HEALTH_CHECK)
+            elif attack == "replace the app's end":  # Then the client has received a reply that this end didn't send.
                 send_raw(server, client.getsockname(), theirs + 1, ours, b"")
+                client.sendall(HEALTH_CHECK)
+            elif attack == "replace a lost start":
+                let_the_app_read()
+                send_raw(client.getsockname(), server, ours, theirs + 1, start)
+                let_the_app_read()
+                with suppress(ConnectionError):
+                    send_and_lose(client, start)
+                    client.sendall(end)
             else:
-                send_raw(client.getsockname(), server, ours, theirs + 1, b"GET ")
-            client.sendall(HEALTH_CHECK)
+                client.sendall(start)
+                let_the_app_read()
+                send_raw(client.getsockname(), server, ours + len(start), theirs + 1, end)
+                with suppress(ConnectionError):
+                    client.sendall(end)
         assert not gets_a_reply(client)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this check")
+@pytest.mark.parametrize("is_lost", [True, False])
+def test_a_connection_is_not_reused_after_a_lost_packet(app: LocalApp, is_lost: bool) -> None:
+    """The loss would hide a forged packet from the count."""
+    with connected(app.port) as client:
+        (send_and_lose if is_lost else socket.socket.sendall)(client, HEALTH_CHECK)
+        reply = client.recv(10_000)
+    assert reply.startswith(b"HTTP/1.1 200")
+    assert (b"connection: close" in reply) == is_lost
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this check")

@@ -41,7 +41,7 @@ from .application import HeadersMiddleware, create_app
 from .ports import LOOPBACK, MAX_WAITING_CONNECTIONS
 from .problems import ErrorsMiddleware
 from .rendering import StaticFiles, load_templates
-from .sockets import ESTABLISHED, ForgeryCheck, has_foreign_packets, owner_of
+from .sockets import ESTABLISHED, ForgeryCheck, extra_packets, owner_of
 from .state import ANYONE, MAX_TOTAL_HEAD_PARTS, READINESS_CHECKS, Proofs, max_connections, running_servers
 
 if sys.platform == "linux":
@@ -139,6 +139,7 @@ class Connection(HttpToolsProtocol):
         if not self.has_replied() or self._has_unacknowledged_data():
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
+        self._check_packets()  # Also now, because a packet that gets lost later would hide a forged one.
         self._parsed_bytes, self._head_parts, self._chunks_left = 0, 0, _FREE_CHUNKS
         # Collect the headers in one buffer. Separate objects would let slow clients fragment the heap.
         self._header_buffer = bytearray()
@@ -204,11 +205,18 @@ class Connection(HttpToolsProtocol):
         super().on_body(body)
 
     def on_message_complete(self) -> None:
-        if has_foreign_packets(self.transport.get_extra_info("socket")):
-            self.cycle.disconnected = True  # So that the route gets no body, and can't reply.
+        if self._check_packets() < 0:
+            self.cycle.keep_alive = False  # The lost packet would hide a forged one in the next request.
+        super().on_message_complete()
+
+    def _check_packets(self) -> int:
+        """Aborts the connection if it has received a forged packet. Otherwise, returns its `extra_packets`."""
+        if (extra := extra_packets(self.transport.get_extra_info("socket"))) > 0:
+            if not self.has_replied():
+                self.cycle.disconnected = True  # So that the route gets no body, and can't reply.
             self.transport.abort()
             raise ValueError("a forged packet")
-        super().on_message_complete()
+        return extra
 
     def pause_writing(self) -> None:
         self._discard_on_close(True)

@@ -47,7 +47,7 @@ class ForgeryCheck:
         try:
             ends = _local_ends(connection)
             # In this order, so that a second socket can't write and then disappear between the two checks.
-            is_found = ends is not None and (self._may_have_second_socket(*ends) or has_foreign_packets(connection))
+            is_found = ends is not None and (self._may_have_second_socket(*ends) or extra_packets(connection) > 0)
         except (OSError, struct.error) as error:
             is_found = getattr(error, "errno", None) in _SHORTAGES  # Sandboxes that can't list sockets have to work.
         return is_found or (sys.platform == "linux" and _is_reset(connection))
@@ -84,11 +84,11 @@ def _has_second_socket(client: Address, server: Address) -> bool:
     return False
 
 
-def has_foreign_packets(connection: socket.socket) -> bool:
-    """Whether a local connection has received packets that its client didn't send. `False` if Linux can't tell.
+def extra_packets(connection: socket.socket) -> int:
+    """How many more packets a local connection has received than were sent. 0 if Linux can't tell.
 
     Check this for each request. On any Linux, another user can hold up a packet of their own, earlier connection with
-    the same ports, so that it arrives in this one.
+    the same ports, so that it arrives in this one. The number is negative if packets are lost or still on their way.
     """
     with suppress(OSError, struct.error):
         if ends := _local_ends(connection):
@@ -100,8 +100,9 @@ def has_foreign_packets(connection: socket.socket) -> bool:
             [replies_sent] = struct.unpack_from("=136xI", _counters(connection))  # `tcpi_segs_out`.
             # A second socket can replace our end, and its counts. The client has then heard from both ends. Ours
             # doesn't count the reply to each attempt at a handshake, and another user can cause several attempts.
-            return bool(received > sent or replies_received > replies_sent + 1 + resent)
-    return False
+            extra_replies = replies_received - replies_sent - 1 - resent
+            return int(extra_replies if extra_replies > 0 else received - sent)
+    return 0
 
 
 def _local_ends(connection: socket.socket) -> tuple[Address, Address] | None:
