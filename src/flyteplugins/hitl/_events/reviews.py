@@ -62,6 +62,7 @@ from ..errors import (
     RequestNotFound,
     ReviewMoved,
     StoreError,
+    StoreUnavailable,
     TooManyRequests,
 )
 from .answers import Check, Submission, closed_error, digest_of, nonce_for, parse_value, reused_key_error
@@ -87,6 +88,9 @@ _CLEANUP_SECONDS = 2.0
 
 _SUBMITTING_SECONDS = 30
 """How long a submission may still arrive after its app has crashed, or its write has timed out."""
+
+_STARTED = "started"
+"""Stays next to the markers of submissions. Without it, a gateway's error page would look like an empty list."""
 
 
 async def similar_items(service: Service, request: Request, number: int) -> Sequence[int]:
@@ -236,8 +240,9 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
     either the block sees the decision, or they see the marker. Each submission has its own, so that one that fails
     doesn't delete another's.
     """
-    now = await service.now(is_required=True)
-    path = f"{_submitting_folder(request.request_id)}/{math.ceil(now.timestamp())}-{new_nonce()}"
+    folder, now = _submitting_folder(request.request_id), await service.now(is_required=True)
+    path = f"{folder}/{math.ceil(now.timestamp())}-{new_nonce()}"
+    await service.store.write_bytes(f"{folder}/{_STARTED}")
     await service.store.write_bytes(path)
 
     async def delete() -> None:
@@ -257,10 +262,13 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
 
 async def _is_submitting(service: Service, request: Request) -> bool:
     """Whether any app has a marker from `_submitting` that hasn't expired."""
-    paths = [path async for path in service.store.paths(_submitting_folder(request.request_id))]
-    starts = [int(found[1]) for path in paths if (found := re.search(r"/(\d+)-[^/]+$", path))]
-    if not starts:
+    folder = _submitting_folder(request.request_id)
+    if not await service.store.exists(f"{folder}/{_STARTED}"):
         return False
+    paths = [path async for path in service.store.paths(folder)]
+    if f"{folder}/{_STARTED}" not in paths:
+        raise StoreUnavailable(f"The store sent an incomplete list of {folder}. Check that its server is up.")
+    starts = [int(found[1]) for path in paths if (found := re.search(r"/(\d+)-[^/]+$", path))]
     now = await service.now(is_required=True)
     return any(abs(now.timestamp() - start) < _SUBMITTING_SECONDS for start in starts)
 
