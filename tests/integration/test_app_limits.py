@@ -480,6 +480,22 @@ def test_requests_with_many_headers_cannot_fail_readiness_checks(broken: FaultyS
         assert check.recv(12) == b"HTTP/1.1 200"
 
 
+def test_requests_that_hide_their_credentials_count_for_their_question(broken: FaultySite) -> None:
+    site, link = broken.site, broken.site.ask(bool)
+    body = json.dumps({"request_id": link.request_id, "token": link.token}).replace("_", r"\u005f", 1)
+    sent = (
+        f'POST /submit/json?{"&" * 451} HTTP/1.1\r\nContent-Length: {len(body) + 12}\r\n\r\n{body[:-1]}, "value": 1}}'
+    )
+    broken.proxy.fail(matching("GET", link.request_id[-10:]), Fault.delay(60), ALWAYS)
+    with ExitStack() as stack:
+        clients = [stack.enter_context(begun(site, sent.encode())) for _ in range(10)]
+        assert select.select(clients, [], [], 60)[0][0].recv(12) == b"HTTP/1.1 429"
+        last = stack.enter_context(begun(site, b"POST /submit/json HTTP/1.1\r\nContent-Length: 1\r\n\r\n?"))
+        assert last.recv(12) == b"HTTP/1.1 400"  # So all of them are parsed.
+        assert site.client.get(f"/status/{UNKNOWN_ID}?{'&' * 20}").status_code == 404
+        broken.proxy.clear()
+
+
 def test_bodies_are_not_parsed_before_their_turn(broken: FaultySite) -> None:
     def post(body: str) -> socket.socket:
         return begun(broken.site, f"POST /submit/json HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())

@@ -49,6 +49,7 @@ from .state import (
     max_connections,
     owner_of,
     read_request,
+    readmit,
     reserve_disk,
     responder_of,
     state_of,
@@ -337,8 +338,8 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
             async with turn(http_request, limits.answers):
                 body = await parse(content)
                 owner = await owner_of(http_request, body.request_id, body.credentials)
-                http_request.state.owner = http_request.state.last_owner = owner
                 del body
+                readmit(http_request, owner)
             content.seek(0)
         await take_turn(http_request, limits.answers)
         if is_large:

@@ -10,7 +10,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Annotated
 
@@ -298,7 +298,14 @@ def admit(connection: HTTPConnection, owner: str) -> None:
         limits.requests -= Counter([owner])
         limits.head_parts -= Counter({owner: parts})
 
-    connection.scope[EXIT_STACK].callback(release)
+    connection.state.admission = connection.scope[EXIT_STACK].enter_context(ExitStack())
+    connection.state.admission.callback(release)
+
+
+def readmit(connection: HTTPConnection, owner: str) -> None:
+    """Counts an admitted request for another owner. Raises `TooManyRequests` like `admit`."""
+    connection.state.admission.close()
+    admit(connection, owner)
 
 
 def check_open_files(connection: HTTPConnection) -> None:
