@@ -9,11 +9,12 @@ import re
 import subprocess
 import sys
 from collections import OrderedDict, namedtuple
+from dataclasses import dataclass
 from datetime import date, timedelta
 from decimal import Decimal
 from enum import Enum, IntEnum
 from types import SimpleNamespace
-from typing import Annotated, Any, Literal, NamedTuple
+from typing import Annotated, Any, ClassVar, Literal, NamedTuple
 from unittest.mock import patch
 from uuid import UUID
 
@@ -62,6 +63,21 @@ class Letter(BaseModel):
 class Open(BaseModel, extra="allow", populate_by_name=True):
     count: int = Field(alias="Count", default_factory=int)
     is_admin: SkipJsonSchema[bool] = False
+
+
+@dataclass
+class Line:
+    LIMIT: ClassVar[int] = 100
+
+
+@dataclass(slots=True)
+class SlottedLine:
+    pass
+
+
+class OpenOrder(BaseModel, extra="allow"):
+    line: Line | None = None
+    slotted: SlottedLine | None = None
 
 
 class Scan(BaseModel):
@@ -223,6 +239,8 @@ def test_rows_cannot_repeat_a_long_description_without_limit() -> None:
         pytest.param(dict[Literal["a", "b"], Any], {"c": 1}, id="a key of any value"),
         pytest.param(Open, {"count": "x"}, id="another name of a field"),
         pytest.param(Open, {"is_admin": True}, id="a hidden field"),
+        pytest.param(OpenOrder, {"line": {"LIMIT": 999}}, id="an attribute of a dataclass"),
+        pytest.param(OpenOrder, {"slotted": {"x": 1}}, id="an extra field without a slot"),
         pytest.param(tuple[()], [1], id="an empty tuple"),
         pytest.param(int, "-" + "9" * 4300, id="negative number"),
         pytest.param(Any, [-(10**4299)], id="negative number in JSON"),

@@ -407,8 +407,14 @@ class AnswerSchema(GenerateJsonSchema):
     def dataclass_schema(self, schema: Any) -> Schema:
         if schema.get("post_init"):
             self.needs_workflow = True
-        answer = super().dataclass_schema(schema)
-        self.classes[schema["cls"]] = self._fields
+        cls, answer = schema["cls"], super().dataclass_schema(schema)
+        if answer.get("additionalProperties"):
+            # Extra fields become attributes. So they need a `__dict__`, and could hide the attributes of the class.
+            answer["additionalProperties"] = "__dict__" in dir(cls)
+            if hidden := {name for name in dir(cls) if not name.startswith("__")} - answer["properties"].keys():
+                taken = answer.get("propertyNames", {}).get("not", {}).get("enum", ())
+                answer["propertyNames"] = {"not": {"enum": sorted({*hidden, *taken})}}
+        self.classes[cls] = self._fields
         return answer
 
     def default_schema(self, schema: Any) -> Schema:
