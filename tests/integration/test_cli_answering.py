@@ -204,6 +204,24 @@ def test_a_name_does_not_answer_the_question_after_one_that_someone_else_answere
     assert not approve("Deploy to production?", idempotency_key="production", on_asked=answer_by_name)
 
 
+def test_a_name_does_not_answer_an_unseen_question_after_the_clock_was_set_back(
+    local_store: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FLYTE_HITL_STORE", local_store)
+
+    def answer_by_name(event: Event[Any]) -> None:
+        if hitl("answer", "approval", "yes", store=local_store).errors:
+            hitl("answer", event.request_id, "no", store=local_store)
+
+    assert approve("Deploy to dev?", on_asked=answer_by_name)
+    [first] = Path(local_store, "requests").glob("*/*.json")
+    assert not approve("Deploy to staging?", timeout_seconds=0.01, on_timeout=False)
+    first.write_text(json.dumps(json.loads(first.read_text()) | {"created_at": "2999-01-01T00:00:00Z"}))
+    shutil.rmtree(Path(local_store, "closed"))  # It would also have the first question last.
+
+    assert not approve("Deploy to production?", on_asked=answer_by_name)
+
+
 @pytest.mark.parametrize("is_nested", [False, True])
 def test_a_name_does_not_approve_the_call_after_one_that_timed_out(
     is_nested: bool, local_store: str, monkeypatch: pytest.MonkeyPatch
