@@ -404,6 +404,36 @@ def test_a_connection_that_someone_else_has_written_into_is_refused(tmp_path: Pa
         assert not gets_a_reply(client)
 
 
+HOLD_LOCK = """
+import ctypes, fcntl, mmap, os, platform, socket, struct, sys, threading
+
+# Reading this page takes forever. See userfaultfd(2). Other users can do the same with FUSE.
+page = mmap.mmap(-1, mmap.PAGESIZE)
+faults = ctypes.CDLL(None).syscall(323 if platform.machine() == "x86_64" else 282, 0)
+fcntl.ioctl(faults, 0xC018AA3F, struct.pack("3Q", 0xAA, 0, 0))
+fcntl.ioctl(faults, 0xC020AA00, struct.pack("4Q", ctypes.addressof(ctypes.c_char.from_buffer(page)), len(page), 1, 0))
+client = socket.socket()
+os.fchown(client.fileno(), 65534, -1)
+client.connect(("127.0.0.1", int(sys.argv[1])))
+client.sendall(b"GET /")
+threading.Thread(target=client.sendall, args=[page]).start()
+os.read(faults, 32)
+print("locked", flush=True)
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux" or os.getuid() != 0, reason="gives a socket to another user")
+def test_another_user_who_keeps_their_socket_locked_blocks_nobody(tmp_path: Path) -> None:
+    with running_script(tmp_path) as (script, port), ExitStack() as stack:
+        with paused(script):
+            command = [sys.executable, "-c", HOLD_LOCK, str(port)]
+            holder = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
+            stack.callback(holder.kill)
+            assert holder.stdout is not None
+            assert holder.stdout.readline() == b"locked\n"
+        assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this check")
 @pytest.mark.parametrize("is_lost", [True, False])
 def test_a_connection_is_not_reused_after_a_lost_packet(app: LocalApp, is_lost: bool) -> None:

@@ -85,7 +85,7 @@ def _has_second_socket(client: Address, server: Address) -> bool:
 
 
 def extra_packets(connection: socket.socket) -> int:
-    """How many more packets a local connection has received than were sent. 0 if Linux can't tell.
+    """How many more packets a local connection has received than were sent. 0 unless its client is this user's.
 
     Check this for each request. On any Linux, another user can hold up a packet of their own, earlier connection with
     the same ports, so that it arrives in this one. The number is negative if packets are lost or still on their way.
@@ -94,7 +94,10 @@ def extra_packets(connection: socket.socket) -> int:
         if ends := _local_ends(connection):
             # Each end may still be sending, so read what the other has received first.
             [received] = struct.unpack_from("=152xI", _counters(connection))  # `tcpi_data_segs_in`.
-            client = _attribute(_find_socket(*ends), _TCP_INFO)
+            cookie, user, inode = struct.unpack_from("=60xq12xII", _find_socket(*ends))
+            if user != os.getuid() or not inode:
+                return 0  # Linux locks a socket to read its counters, and another user can hold their lock forever.
+            client = _attribute(_find_socket(*ends, counted=cookie), _TCP_INFO)
             # `tcpi_total_retrans`, `tcpi_segs_in` and `tcpi_data_segs_out`.
             resent, replies_received, sent = struct.unpack_from("=100xI36xI12xI", client)
             [replies_sent] = struct.unpack_from("=136xI", _counters(connection))  # `tcpi_segs_out`.
@@ -151,14 +154,18 @@ def family_of(host: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
-def _find_socket(local: Address, remote: Address) -> bytes:
+def _find_socket(local: Address, remote: Address, counted: int | None = None) -> bytes:
     """Describes the socket with these addresses, or else the listener on `local`. Raises `OSError` without either.
 
     It doesn't find sockets that are bound to a device.
+
+    Args:
+        counted: The cookie of a socket. Only that one is found, and its description includes its counters.
     """
+    parts, cookie = (0, -1) if counted is None else (1 << (_TCP_INFO - 1), counted)
     family = family_of(local[0])
     ends = struct.pack("!HH16s16s", local[1], remote[1], *(socket.inet_pton(family, end[0]) for end in (local, remote)))
-    request = struct.pack("=BBBxi36s4xq", family, socket.IPPROTO_TCP, 1 << (_TCP_INFO - 1), -1, ends, -1)
+    request = struct.pack("=BBBxi36s4xq", family, socket.IPPROTO_TCP, parts, -1, ends, cookie)
     for description in _ask_kernel(_SOCK_DIAG, _ONE, request):
         return description
     raise OSError(errno.ENOENT, os.strerror(errno.ENOENT))
