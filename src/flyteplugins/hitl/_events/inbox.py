@@ -93,8 +93,9 @@ class Markers:
 
     async def close(self, request: Request, response: Response) -> None:
         """Moves a question to the closed ones of its run and of the store. If that fails, the next reader does it."""
-        paths = (_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id()))
-        if all(await asyncio.gather(*(_succeeds(self._store.write_bytes, path) for path in paths))):
+        paths = [_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id())]
+        await asyncio.gather(*map(self._write, paths))  # With retries, because readers skip it after its deadline.
+        if self._missing.isdisjoint(paths):
             await _succeeds(self._store.delete, _open_path(request))
 
 
