@@ -16,7 +16,7 @@ from flyteplugins.hitl._events.answers import Check
 from flyteplugins.hitl._events.service import Service
 from flyteplugins.hitl._storage.records import Fallback
 from flyteplugins.hitl._workflow.runtime import current_runtime
-from flyteplugins.hitl.errors import InvalidParameter
+from flyteplugins.hitl.errors import InvalidParameter, TooManyRequests
 from tests.unit.questions import (
     FakeClock,
     create_request,
@@ -68,6 +68,26 @@ def finish(event: hitl.Event[Any], values: list[Any], **submission: Any) -> None
         await submit_review(service, request, **submission)
 
     asyncio.run(decide())
+
+
+@pytest.mark.asyncio
+async def test_no_decision_is_confirmed_after_a_submission_was_interrupted(
+    service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An app that shuts down cancels its requests, but their writes may still arrive."""
+
+    async def interrupted(*_: object) -> None:
+        raise asyncio.CancelledError
+
+    question, _ = review_question(["a"])
+    request = await create_request(service, question)
+    await save_decisions(service, request, {0: True})
+    monkeypatch.setattr(service, "answer", interrupted)
+    with pytest.raises(asyncio.CancelledError):
+        await submit_review(service, request)
+
+    with pytest.raises(TooManyRequests, match="being submitted"):
+        await save_decisions(service, request, {0: False})
 
 
 def test_without_items_nobody_is_asked(tmp_path: Path) -> None:

@@ -252,7 +252,7 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
     may_arrive = False
     try:
         yield
-    except StoreError:
+    except (StoreError, asyncio.CancelledError):
         may_arrive = True
         raise
     finally:
