@@ -371,13 +371,14 @@ async def validate_changes(store: Store, stored: StoredFile, value: JsonValue) -
     async with _room_for(stored):
         outline = replace(await _read_table(store, stored), cells=(), labels=None)
 
-    def parse() -> FrameChanges | InvalidAnswer:
+    def parse(outline: FrameTable) -> FrameChanges | InvalidAnswer:
         try:
             return parse_changes(outline, value)
         except InvalidValue as error:
             return invalid_answer(error.problems)  # If it were raised here, its traceback would keep the parsed rows.
 
-    changes = await in_thread(parse)
+    changes = await in_thread(parse, outline)
+    del outline  # Its categories may be large, and the table is about to be read again.
     if isinstance(changes, InvalidAnswer):
         raise InvalidAnswer(*changes.errors)
     if changes.edited:
