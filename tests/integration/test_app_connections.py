@@ -399,6 +399,7 @@ def test_a_connection_that_someone_else_has_written_into_is_refused(tmp_path: Pa
                 client.sendall(start)
                 let_the_app_read()
                 send_raw(client.getsockname(), server, ours + len(start), theirs + 1, end)
+                let_the_app_read()
                 with suppress(ConnectionError):
                     client.sendall(end)
         assert not gets_a_reply(client)
@@ -410,6 +411,8 @@ import ctypes, fcntl, mmap, os, platform, socket, struct, sys, threading
 # Reading this page takes forever. See userfaultfd(2). Other users can do the same with FUSE.
 page = mmap.mmap(-1, mmap.PAGESIZE)
 faults = ctypes.CDLL(None).syscall(323 if platform.machine() == "x86_64" else 282, 0)
+if faults < 0:
+    sys.exit(print("forbidden"))
 fcntl.ioctl(faults, 0xC018AA3F, struct.pack("3Q", 0xAA, 0, 0))
 fcntl.ioctl(faults, 0xC020AA00, struct.pack("4Q", ctypes.addressof(ctypes.c_char.from_buffer(page)), len(page), 1, 0))
 client = socket.socket()
@@ -430,7 +433,9 @@ def test_another_user_who_keeps_their_socket_locked_blocks_nobody(tmp_path: Path
             holder = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
             stack.callback(holder.kill)
             assert holder.stdout is not None
-            assert holder.stdout.readline() == b"locked\n"
+            if (state := holder.stdout.readline()) == b"forbidden\n":
+                pytest.skip("needs userfaultfd, which Docker forbids by default")
+            assert state == b"locked\n"
         assert httpx.get(f"http://127.0.0.1:{port}/health", timeout=20).status_code == 200
 
 

@@ -139,7 +139,7 @@ class Connection(HttpToolsProtocol):
         if not self.has_replied() or self._has_unacknowledged_data():
             # Browsers don't send a request until the previous one has a reply.
             raise ValueError("pipelined request")
-        self._check_packets()  # Also now, because a packet that gets lost later would hide a forged one.
+        self._check_packets()  # Check early, too: a packet that is lost later would hide a forged one.
         self._parsed_bytes, self._head_parts, self._chunks_left = 0, 0, _FREE_CHUNKS
         # Collect the headers in one buffer. Separate objects would let slow clients fragment the heap.
         self._header_buffer = bytearray()
@@ -205,8 +205,8 @@ class Connection(HttpToolsProtocol):
         super().on_body(body)
 
     def on_message_complete(self) -> None:
-        if self._check_packets() < 0:
-            self.cycle.keep_alive = False  # The lost packet would hide a forged one in the next request.
+        if self._check_packets() < 0:  # The lost packet would hide a forged one in the next request.
+            self.shutdown()
         super().on_message_complete()
 
     def _check_packets(self) -> int:

@@ -25,6 +25,7 @@ BY_SOURCE, BY_DESTINATION = 7, 8  # `INET_DIAG_BC_S_COND` and `INET_DIAG_BC_D_CO
 _NETLINK_DIAG, _SOCK_DIAG = 4, 20  # `NETLINK_SOCK_DIAG` and `SOCK_DIAG_BY_FAMILY`.
 _ANY_FAMILY_DIAG = 18  # `TCPDIAG_GETSOCK`. Unlike the newer request, it lists IPv4 and IPv6 in one pass.
 _REQ_BYTECODE, _TCP_INFO = 1, 2  # `INET_DIAG_REQ_BYTECODE` and `INET_DIAG_INFO`.
+_ANY_COOKIE = -1  # `INET_DIAG_NOCOOKIE`.
 _ONE, _ALL = 0x1, 0x301  # `NLM_F_REQUEST`, without and with `NLM_F_DUMP`.
 
 _SHORTAGES = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS)
@@ -85,19 +86,22 @@ def _has_second_socket(client: Address, server: Address) -> bool:
 
 
 def extra_packets(connection: socket.socket) -> int:
-    """How many more packets a local connection has received than were sent. 0 unless its client is this user's.
+    """How many more packets a local connection has received than were sent, or 0 if its client is another user's.
 
     Check this for each request. On any Linux, another user can hold up a packet of their own, earlier connection with
     the same ports, so that it arrives in this one. The number is negative if packets are lost or still on their way.
     """
     with suppress(OSError, struct.error):
         if ends := _local_ends(connection):
-            # Each end may still be sending, so read what the other has received first.
-            [received] = struct.unpack_from("=152xI", _counters(connection))  # `tcpi_data_segs_in`.
             cookie, user, inode = struct.unpack_from("=60xq12xII", _find_socket(*ends))
             if user != os.getuid() or not inode:
                 return 0  # Linux locks a socket to read its counters, and another user can hold their lock forever.
-            client = _attribute(_find_socket(*ends, counted=cookie), _TCP_INFO)
+            # Each end may still be sending, so read what the other has received first.
+            for _ in range(3):
+                received = _received_packets(connection)
+                client = _attribute(_find_socket(*ends, cookie), _TCP_INFO)
+                if received == _received_packets(connection):  # Otherwise, the new packet could hide a forged one.
+                    break
             # `tcpi_total_retrans`, `tcpi_segs_in` and `tcpi_data_segs_out`.
             resent, replies_received, sent = struct.unpack_from("=100xI36xI12xI", client)
             [replies_sent] = struct.unpack_from("=136xI", _counters(connection))  # `tcpi_segs_out`.
@@ -119,6 +123,10 @@ def _local_ends(connection: socket.socket) -> tuple[Address, Address] | None:
 
 def _counters(own: socket.socket) -> bytes:
     return own.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 160)
+
+
+def _received_packets(own: socket.socket) -> int:
+    return int(struct.unpack_from("=152xI", _counters(own))[0])  # `tcpi_data_segs_in`.
 
 
 def _is_reset(connection: socket.socket) -> bool:
@@ -154,15 +162,15 @@ def family_of(host: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
-def _find_socket(local: Address, remote: Address, counted: int | None = None) -> bytes:
+def _find_socket(local: Address, remote: Address, cookie: int = _ANY_COOKIE) -> bytes:
     """Describes the socket with these addresses, or else the listener on `local`. Raises `OSError` without either.
 
     It doesn't find sockets that are bound to a device.
 
     Args:
-        counted: The cookie of a socket. Only that one is found, and its description includes its counters.
+        cookie: The kernel's ID of the socket. With it, the description includes the socket's counters.
     """
-    parts, cookie = (0, -1) if counted is None else (1 << (_TCP_INFO - 1), counted)
+    parts = 0 if cookie == _ANY_COOKIE else 1 << (_TCP_INFO - 1)
     family = family_of(local[0])
     ends = struct.pack("!HH16s16s", local[1], remote[1], *(socket.inet_pton(family, end[0]) for end in (local, remote)))
     request = struct.pack("=BBBxi36s4xq", family, socket.IPPROTO_TCP, parts, -1, ends, cookie)
