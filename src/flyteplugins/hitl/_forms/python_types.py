@@ -411,9 +411,8 @@ class AnswerSchema(GenerateJsonSchema):
         if answer.get("additionalProperties"):
             # Extra fields become attributes. So they need a `__dict__`, and could hide the attributes of the class.
             answer["additionalProperties"] = "__dict__" in dir(cls)
-            if hidden := {name for name in dir(cls) if not name.startswith("__")} - answer["properties"].keys():
-                taken = answer.get("propertyNames", {}).get("not", {}).get("enum", ())
-                answer["propertyNames"] = {"not": {"enum": sorted({*hidden, *taken})}}
+            taken = {*dir(cls), "__deepcopy__", *answer.get("propertyNames", {}).get("not", {}).get("enum", ())}
+            answer["propertyNames"] = {"not": {"enum": sorted(taken - answer["properties"].keys())}}
         self.classes[cls] = self._fields
         return answer
 
