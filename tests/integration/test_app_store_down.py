@@ -85,10 +85,12 @@ def test_another_app_confirms_no_decision_during_a_submission(
         ThreadPoolExecutor(2) as threads,
     ):
         other.clock.advance_to(datetime.now(timezone.utc))
+        for endpoint in (other.endpoint, third.url):  # First requests are slow, and the held write times out.
+            assert post(endpoint, "submit", seen="9") == 409
         submitted = threads.submit(post, broken.site.url, "submit", seen="0")
         assert is_writing.wait(60)
-        # Also after another submission has failed, because the first decision came in while it was starting.
-        proxy.fail(matching("PUT", "/submitting/"), Fault.delay(60))
+        # A decision makes a second submission fail. That must not delete the first one's marker.
+        proxy.fail(matching("PUT", "/submitting/"), Fault.delay(60), ALWAYS)
         failed = threads.submit(post, third.url, "submit", seen="0")
         while not any("/submitting/" in path for _, path in proxy.requests):
             assert not wait([failed], 0.01).done

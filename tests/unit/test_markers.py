@@ -132,7 +132,7 @@ async def test_markers_that_could_not_be_written_are_written_later(local_store: 
     await answer_request(service, request)
     await service.store.delete("closed")
 
-    for _ in range(600):  # Without a look at the open ones, which would also move it.
+    for _ in range(600):  # Don't list open questions yet, because that also moves the marker.
         if names := await closed_names(service):
             break
         await asyncio.sleep(0.1)

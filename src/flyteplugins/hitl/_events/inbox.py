@@ -92,9 +92,12 @@ class Markers:
         await gather_limited(map(self._write, tuple(self._missing)))
 
     async def close(self, request: Request, response: Response) -> None:
-        """Moves a question to the closed ones of its run and of the store. If that fails, the next reader does it."""
+        """Moves a question to the closed ones of its run and of the store.
+
+        It retries if that fails, because readers only repair the markers of questions before their deadline.
+        """
         paths = [_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id())]
-        await asyncio.gather(*map(self._write, paths))  # With retries, because readers skip it after its deadline.
+        await asyncio.gather(*map(self._write, paths))
         if self._missing.isdisjoint(paths):
             await _succeeds(self._store.delete, _open_path(request))
 

@@ -90,7 +90,7 @@ _SUBMITTING_SECONDS = 30
 """How long a submission may still arrive after its app has crashed, or its write has timed out."""
 
 _STARTED = "started"
-"""Stays next to the markers of submissions. Without it, a gateway's error page would look like an empty list."""
+"""A file that stays next to the markers of submissions, so that an empty listing means that the store has failed."""
 
 
 async def similar_items(service: Service, request: Request, number: int) -> Sequence[int]:

@@ -42,7 +42,7 @@ from .state import (
 
 router = APIRouter()
 
-_MAX_CHECK_HEAD_PARTS = 16  # Load balancers send about five headers.
+_MAX_CHECK_HEAD_PARTS = 32  # Load balancers send about five headers, and each proxy adds a few.
 _TURN_SECONDS = 2.0  # A page needs the proof soon, even without the status.
 
 

@@ -339,7 +339,8 @@ async def _read(http_request: HttpRequest, parse: Callable[[IO[bytes]], Awaitabl
                 body = await parse(content)
                 owner = await owner_of(http_request, body.request_id, body.credentials)
                 del body
-                readmit(http_request, owner)
+                if owner != ANYONE:
+                    readmit(http_request, owner)
             content.seek(0)
         await take_turn(http_request, limits.answers)
         if is_large:

@@ -136,7 +136,7 @@ async def _check_name(session: Session, request: Request, idempotency_key: str |
     asked, name = await session.service.requests_of(request.origin), request.question.name
     others = [each for each in asked if each.question.name == name and each.request_id != request.request_id]
     previous = [each for each in others if each.turn == request.turn - 1]  # The clock may have been set back.
-    outcomes = [await session.service.response(each) for each in others[-1:] + previous[-1:]]
+    outcomes = [await session.service.response(each) for each in others if each in others[-1:] + previous[-1:]]
     # Questions inside traces, other tools and tasks have other origins.
     closed = closed_requests(session.service, _CLOSED_TO_CHECK, InboxFilter(scope=request.origin.run_id()))
     outcomes += [outcome async for each, outcome in closed if each.question.name == name][:1]
