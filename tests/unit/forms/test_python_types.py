@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from dataclasses import InitVar, dataclass
 from datetime import date, datetime, time, timedelta, timezone
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 import pytest
 from annotated_types import Ge, Gt
@@ -18,6 +18,7 @@ from pydantic import (
     DirectoryPath,
     EmailStr,
     Field,
+    OnErrorOmit,
     PastDate,
     Secret,
     SecretStr,
@@ -25,6 +26,7 @@ from pydantic import (
     field_validator,
     model_validator,
 )
+from typing_extensions import Self
 
 from flyteplugins.hitl import Upload
 from flyteplugins.hitl.errors import UnsupportedType
@@ -72,6 +74,19 @@ class DataclassWithPostInit:
         self.a += b
 
 
+class Bound(NamedTuple):
+    low: int
+
+
+class CheckedBound(Bound):
+    def __new__(cls, low: int) -> Self:
+        return super().__new__(cls, abs(low))
+
+
+class WithOmittedField(BaseModel):
+    count: OnErrorOmit[int]
+
+
 def same(value: Any) -> Any:
     return value
 
@@ -83,6 +98,8 @@ def same(value: Any) -> Any:
         WithFieldValidator,
         WithPostInit,
         DataclassWithPostInit,
+        CheckedBound,
+        WithOmittedField,
         Annotated[int, AfterValidator(same)],
         Annotated[int, WithJsonSchema({"type": "string"})],
         set[Any],
@@ -101,7 +118,7 @@ def test_the_workflow_validates_what_the_schema_cannot_express(data_type: Any) -
 
 @pytest.mark.parametrize(
     "data_type",
-    [WithPrivateAttribute, EmailStr, Annotated[SecretStr, Field(min_length=3, max_length=9)], dict[int, str]],
+    [WithPrivateAttribute, Bound, EmailStr, Annotated[SecretStr, Field(min_length=3, max_length=9)], dict[int, str]],
     ids=str,
 )
 def test_the_app_validates_everything_else(data_type: Any) -> None:

@@ -89,7 +89,15 @@ def _is_known(schema: Mapping[str, Any]) -> bool:
         schema["type"] in _KNOWN_TYPES.split()
         and rules <= {*_KNOWN_RULES.split()}
         and config <= {*_KNOWN_CONFIG.split()}
+        and schema.get("on_error") != "omit"  # The field looks optional, but may be required.
+        and not (schema["type"] == "named-tuple" and _has_own_constructor(schema["cls"]))
     )
+
+
+def _has_own_constructor(named_tuple: type) -> bool:
+    """Whether a subclass of a named tuple runs its own code, which may reject values."""
+    subclasses = (each for each in named_tuple.__mro__ if each not in (tuple, object) and "_fields" not in vars(each))
+    return any({"__new__", "__init__"} & vars(each).keys() for each in subclasses)
 
 
 def _keys_are_text(schema: Mapping[str, Any] | None) -> bool:
