@@ -13,7 +13,7 @@ import struct
 import sys
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 
 Address = tuple[str, int]
 
@@ -30,6 +30,8 @@ _ONE, _ALL = 0x1, 0x301  # `NLM_F_REQUEST`, without and with `NLM_F_DUMP`.
 
 _SHORTAGES = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS)
 _SEARCH_SHARE, _SEARCH_PERIOD_SECONDS = 0.05, 10  # Each other user may cause half a second of searches in that time.
+
+_idle_sockets: dict[int, list[int]] = {}  # Netlink sockets, by process ID.
 
 
 class ForgeryCheck:
@@ -174,12 +176,10 @@ def _find_socket(local: Address, remote: Address, cookie: int = _ANY_COOKIE) -> 
     family = family_of(local[0])
     ends = struct.pack("!HH16s16s", local[1], remote[1], *(socket.inet_pton(family, end[0]) for end in (local, remote)))
     request = struct.pack("=BBBxi36s4xq", family, socket.IPPROTO_TCP, parts, -1, ends, cookie)
-    for description in _ask_kernel(_SOCK_DIAG, _ONE, request):
-        return description
-    raise OSError(errno.ENOENT, os.strerror(errno.ENOENT))
+    return _ask_kernel(_SOCK_DIAG, _ONE, request)[0]
 
 
-def _list_sockets(kind: int, request: bytes, ends: dict[int, Address]) -> Iterator[bytes]:
+def _list_sockets(kind: int, request: bytes, ends: dict[int, Address]) -> list[bytes]:
     """Describes each socket that matches the request and has these ends."""
     conditions = b""
     for end, (host, port) in ends.items():
@@ -191,21 +191,41 @@ def _list_sockets(kind: int, request: bytes, ends: dict[int, Address]) -> Iterat
     return _ask_kernel(kind, _ALL, request + struct.pack("=HH", len(conditions) + 4, _REQ_BYTECODE) + conditions)
 
 
-def _ask_kernel(kind: int, flags: int, request: bytes) -> Iterator[bytes]:
-    if sys.platform != "linux":
-        raise OSError("Only Linux has netlink.")
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_DIAG) as kernel:
-        kernel.send(struct.pack("=IHH8x", 16 + len(request), kind, flags) + request)
-        reply = b""
-        while True:
-            reply = reply or kernel.recv(65536, socket.MSG_DONTWAIT)
-            length, found, status = struct.unpack_from("=IH10xi", reply)
+def _ask_kernel(kind: int, flags: int, request: bytes) -> list[bytes]:
+    """Returns the descriptions in the reply to a request."""
+    with _netlink_socket() as kernel:
+        os.write(kernel, struct.pack("=IHH8x", 16 + len(request), kind, flags) + request)
+        descriptions: list[bytes] = []
+        reply, status = b"", 0
+        while flags == _ALL or not descriptions:
+            reply = reply or os.read(kernel, 65536)
+            length, found = struct.unpack_from("=IH", reply)
             if found != kind:
+                [status] = struct.unpack_from("=16xi", reply)
                 break
-            yield reply[:length]
+            descriptions.append(reply[:length])
             reply = reply[length:]
     if status:
         raise OSError(-status, os.strerror(-status))
+    return descriptions
+
+
+@contextmanager
+def _netlink_socket() -> Iterator[int]:
+    """Lends a socket without unread replies. They stay open, because another user can make closing one hang."""
+    if sys.platform != "linux":
+        raise OSError("Only Linux has netlink.")
+    idle = _idle_sockets.setdefault(os.getpid(), [])  # A forked process must not read its parent's replies.
+    try:
+        kernel = idle.pop()
+    except IndexError:
+        kernel = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, _NETLINK_DIAG).detach()
+    try:
+        yield kernel
+    except BaseException:
+        os.close(kernel)
+        raise
+    idle.append(kernel)
 
 
 def _attribute(description: bytes, kind: int) -> bytes:
