@@ -240,7 +240,7 @@ def test_rows_cannot_repeat_a_long_description_without_limit() -> None:
         pytest.param(Open, {"count": "x"}, id="another name of a field"),
         pytest.param(Open, {"is_admin": True}, id="a hidden field"),
         pytest.param(OpenOrder, {"line": {"LIMIT": 999}}, id="an attribute of a dataclass"),
-        pytest.param(OpenOrder, {"line": {"__dataclass_fields__": {}}}, id="a special attribute"),
+        pytest.param(OpenOrder, {"line": {"__pydantic_private__": 1}}, id="a special attribute"),
         pytest.param(OpenOrder, {"slotted": {"x": 1}}, id="an extra field without a slot"),
         pytest.param(tuple[()], [1], id="an empty tuple"),
         pytest.param(int, "-" + "9" * 4300, id="negative number"),

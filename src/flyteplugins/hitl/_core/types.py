@@ -22,6 +22,9 @@ LABELS = "x-labels"
 KEYS = "x-keys"
 """The schema of an object's keys after parsing. `propertyNames` only describes them as text."""
 
+NO_SPECIAL_NAMES = "^(?!__)"
+"""The `pattern` in `propertyNames` for keys that become attributes of a Python object."""
+
 KIND = "x-answer-type"
 """The field type, if the rest of the schema doesn't say it."""
 

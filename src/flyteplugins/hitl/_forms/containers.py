@@ -16,7 +16,7 @@ from uuid import UUID
 
 from pydantic import JsonValue
 
-from .._core.types import KEYS, KIND
+from .._core.types import KEYS, KIND, NO_SPECIAL_NAMES
 from .._text import quoted
 from .field_type import (
     FieldContext,
@@ -201,7 +201,7 @@ class ObjectType(CompoundType):
         if self._allows_extras and (entries.one(at := f"{name}.{_EXTRAS}") or "").strip():
             with problems.at(_EXTRAS):
                 extras = members_of(self._all_extras.parse_form(entries, at))
-                if taken := extras.keys() & {*self.members, *self._taken}:
+                if taken := [each for each in extras if each in self.members or self._is_taken(each)]:
                     raise InvalidValue(f"The name {quoted(min(taken))} is taken. Use a different name.")
                 value |= parse_parts(extras.items(), self._extra.parse_part)
         problems.raise_any()
@@ -226,7 +226,7 @@ class ObjectType(CompoundType):
                 parsed[name] = child.node["default"]
         count_values(sum(size for name, size in self._default_sizes.items() if name not in content))
         for name in (each for each in content if each not in self.members):
-            if not self._allows_extras or name in self._taken:
+            if not self._allows_extras or self._is_taken(name):
                 problems.add(f"There is no such field. Use {self._names}.", (name,))
                 continue
             with problems.at(name):
@@ -313,10 +313,11 @@ class ObjectType(CompoundType):
             name: part for name, part in shown.items() if name not in self.members and not self._extra.has_secret(part)
         }
 
-    @property
-    def _taken(self) -> Sequence[str]:
-        """The names of hidden members, which extra ones can't have."""
-        return cast("Sequence[str]", self.node.get("propertyNames", {}).get("not", {}).get("enum", ()))
+    def _is_taken(self, name: str) -> bool:
+        """Whether an extra member can't have this name, because a hidden member or Python itself uses it."""
+        rules = self.node.get("propertyNames", {})
+        is_special = rules.get("pattern") == NO_SPECIAL_NAMES and name.startswith("__")
+        return is_special or name in rules.get("not", {}).get("enum", ())
 
     @cached_property
     def _names(self) -> str:

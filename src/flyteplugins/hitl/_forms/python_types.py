@@ -25,7 +25,18 @@ from pydantic.json_schema import GenerateJsonSchema, WithJsonSchema
 from pydantic_core import PydanticOmit, PydanticSerializationError, SchemaValidator, to_jsonable_python
 from typing_extensions import NotRequired, Required, TypedDict, get_type_hints, is_typeddict
 
-from .._core.types import CUSTOM_TYPE, KEYS, KIND, LABELS, MAX_BYTES, MEDIA_TYPES, CustomType, Upload, custom_types
+from .._core.types import (
+    CUSTOM_TYPE,
+    KEYS,
+    KIND,
+    LABELS,
+    MAX_BYTES,
+    MEDIA_TYPES,
+    NO_SPECIAL_NAMES,
+    CustomType,
+    Upload,
+    custom_types,
+)
 from .._text import first_line
 from ..errors import UnsupportedType
 from .field_type import field_type_of
@@ -419,8 +430,11 @@ class AnswerSchema(GenerateJsonSchema):
         if answer.get("additionalProperties"):
             # Extra fields become attributes. So they need a `__dict__`, and could hide the attributes of the class.
             answer["additionalProperties"] = "__dict__" in dir(cls)
-            taken = {*dir(cls), "__deepcopy__", *answer.get("propertyNames", {}).get("not", {}).get("enum", ())}
-            answer["propertyNames"] = {"not": {"enum": sorted(taken - answer["properties"].keys())}}
+            rules = answer.setdefault("propertyNames", {})
+            rules["pattern"] = NO_SPECIAL_NAMES
+            taken = {*(name for name in dir(cls) if not name.startswith("__")), *rules.get("not", {}).get("enum", ())}
+            if taken := taken - answer["properties"].keys():
+                rules["not"] = {"enum": sorted(taken)}
         self.classes[cls] = self._fields
         return answer
 
