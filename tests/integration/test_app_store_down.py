@@ -100,10 +100,12 @@ def test_another_app_confirms_no_decision_during_a_submission(
         saved.append(post(other.endpoint, "decide", item="1", value="false"))
         proxy.fail(matching("GET", "submitting%2F"), Fault.status(200, b"<html><body>Maintenance</body></html>"))
         saved.append(post(third.url, "decide", item="1", value="true"))
+        proxy.fail(matching("GET", "/started"), NO_SUCH_KEY)
+        saved.append(post(third.url, "decide", item="1", value="false"))
         may_write.set()
         assert submitted.result() == 303
     assert link.wait() == [None]
-    assert saved == [429, 429, 503]
+    assert saved == [429, 429, 503, 429]
 
 
 def test_a_closed_review_is_not_submitted_again(broken: FaultySite) -> None:

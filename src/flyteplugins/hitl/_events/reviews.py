@@ -263,10 +263,11 @@ async def _submitting(service: Service, request: Request) -> AsyncIterator[None]
 async def _is_submitting(service: Service, request: Request) -> bool:
     """Whether any app has a marker from `_submitting` that hasn't expired."""
     folder = _submitting_folder(request.request_id)
-    if not await service.store.exists(f"{folder}/{_STARTED}"):
+    has_started = await service.store.exists(f"{folder}/{_STARTED}")
+    paths = [path async for path in service.store.paths(folder)]  # Always, so that no single wrong reply counts.
+    if not paths and not has_started:
         return False
-    paths = [path async for path in service.store.paths(folder)]
-    if f"{folder}/{_STARTED}" not in paths:
+    if not paths:
         raise StoreUnavailable(f"The store sent an incomplete list of {folder}. Check that its server is up.")
     starts = [int(found[1]) for path in paths if (found := re.search(r"/(\d+)-[^/]+$", path))]
     now = await service.now(is_required=True)
