@@ -306,6 +306,9 @@ def readmit(connection: HTTPConnection, owner: str) -> None:
     """Counts an admitted request for another owner. Raises `TooManyRequests` like `admit`."""
     connection.state.admission.close()
     admit(connection, owner)
+    disk, key = state_of(connection).limits.disk, id(connection.scope["state"])
+    if key in disk:
+        disk[key] = (owner, disk[key][1])
 
 
 def check_open_files(connection: HTTPConnection) -> None:
