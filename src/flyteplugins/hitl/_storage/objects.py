@@ -577,6 +577,7 @@ _CAUSES = (
     _Cause(r"status code: 40[13]", "this process doesn't have permission", _FIX_PERMISSIONS, REFUSED_SECONDS),
     _Cause(r"failed to lookup address", "its server's host name can't be resolved"),
     _Cause(r"ConnectionRefused", "its server refused the connection"),
+    _Cause(r"NotValidYet", "its certificate isn't valid yet, so this machine's clock may be behind"),
     _Cause(r"InvalidCertificate", "the certificate of its server is not trusted", _FIX_TLS, REFUSED_SECONDS),
     _Cause(
         r"InvalidContentType",
