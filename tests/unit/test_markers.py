@@ -140,6 +140,27 @@ async def test_markers_that_could_not_be_written_are_written_later(local_store: 
     assert await open_names(service) == []
 
 
+async def test_only_one_marker_is_retried_during_an_outage(local_store: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    service, written = Service(Store.at(local_store)), []
+    monkeypatch.setattr("flyteplugins.hitl._events.inbox._RETRY_PAUSES", ())
+    block(local_store, "open")
+    for name in "abc":
+        await create_request(service, question(name=name))
+
+    async def write(path: str) -> None:
+        written.append(path)
+        await Store.write_bytes(service.store, path)
+
+    monkeypatch.setattr(service.store, "write_bytes", write)
+    for _ in range(2):
+        await service.markers.write_missing()
+    assert len(written) == len(set(written)) == 2
+
+    await service.store.delete("open")
+    await service.markers.write_missing()
+    assert sorted(await open_names(service)) == ["a", "b", "c"]
+
+
 def block(store: str, folder: str) -> None:
     Path(store.removeprefix("file://"), folder).touch()
 

@@ -55,7 +55,7 @@ class Markers:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._missing: set[str] = set()
+        self._missing: dict[str, None] = {}  # The one that failed last comes last.
         self._retries: Future[None] | None = None
 
     async def open(self, request: Request) -> None:
@@ -71,14 +71,15 @@ class Markers:
         paths = [] if scope == ALL_RUNS else [path async for path in self._store.paths(f"keyed/{scope}")]
         return frozenset(path.rpartition("/")[2] for path in paths)
 
-    async def _write(self, path: str) -> None:
-        if await _succeeds(self._store.write_bytes, path):
-            self._missing.discard(path)
-        else:
-            self._missing.add(path)
+    async def _write(self, path: str) -> bool:
+        is_written = await _succeeds(self._store.write_bytes, path)
+        self._missing.pop(path, None)
+        if not is_written:
+            self._missing[path] = None
             if self._retries is None or self._retries.done():
                 with suppress(RuntimeError):  # The interpreter is shutting down.
                     self._retries = store_loop.submit(self._retry)
+        return is_written
 
     async def _retry(self) -> None:
         """Covers a short outage even if the workflow isn't waiting yet. While it waits, it calls `write_missing`."""
@@ -89,16 +90,17 @@ class Markers:
 
     async def write_missing(self) -> None:
         """Retries the markers that couldn't be written."""
-        await gather_limited(map(self._write, tuple(self._missing)))
+        # Try one first, because each write to a hanging disk keeps a thread and an open file.
+        if (paths := tuple(self._missing)) and await self._write(paths[0]):
+            await gather_limited(map(self._write, tuple(self._missing)))
 
     async def close(self, request: Request, response: Response) -> None:
         """Moves a question to the closed ones of its run and of the store.
 
         It retries if that fails, because readers only repair the markers of questions before their deadline.
         """
-        paths = [_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id())]
-        await asyncio.gather(*map(self._write, paths))
-        if self._missing.isdisjoint(paths):
+        paths = (_closed_path(scope, request, response) for scope in (ALL_RUNS, request.origin.run_id()))
+        if all(await asyncio.gather(*map(self._write, paths))):
             await _succeeds(self._store.delete, _open_path(request))
 
 
