@@ -46,6 +46,7 @@ from flyteplugins.hitl._forms.containers import review_schema
 from flyteplugins.hitl._forms.form import Form
 from flyteplugins.hitl._forms.validation import InvalidValue, read_json
 from flyteplugins.hitl.errors import BodyTooLarge, UnsupportedType
+from tests.support.memory import with_peak_memory
 from tests.unit.answer_types import AnswerForm
 
 SAME_HASH = [number * (2**61 - 1) for number in range(100)]
@@ -547,3 +548,17 @@ def test_validation_stops_after_100_errors() -> None:
     with pytest.raises(InvalidValue):
         validation.parse_items(items, reject)
     assert next(items, None) == 100
+
+
+def test_counting_values_takes_little_memory() -> None:
+    def error_for(text: str) -> str:
+        with pytest.raises(ValueError, match="values") as error:
+            read_json(text)
+        return str(error.value)
+
+    text = '"Ā"Ā,' * 200_000
+    error, peak = with_peak_memory(lambda: error_for(text))
+
+    assert error == "it has more than 100,000 values"
+    assert peak < 12 * len(text)
+    assert len(read_json(json.dumps(["," * 99_999] * 9))) == 9  # Commas in strings never count.

@@ -74,6 +74,7 @@ def parsed_bytes(value: object) -> int:
 
 MAX_PATH_BYTES = 32 * 1024 * 1024
 _SHORT_PATH_BYTES = 100
+_SPLIT_CHARACTERS = 65_536  # Text is split in parts of this size, because each piece takes about 100 bytes.
 
 
 LEVEL_BYTES = "x-level-bytes"
@@ -152,7 +153,12 @@ def json_depth(text: str) -> int:
 
 
 def _without_strings(text: str) -> str:
-    return "".join(text.replace("\\\\", "").replace('\\"', "").split('"')[::2])
+    text, kept, is_inside = text.replace("\\\\", "").replace('\\"', ""), [], False
+    for start in range(0, len(text), _SPLIT_CHARACTERS):
+        pieces = text[start : start + _SPLIT_CHARACTERS].split('"')
+        kept.append("".join(pieces[is_inside::2]))
+        is_inside ^= len(pieces) % 2 == 0
+    return "".join(kept)
 
 
 def _reject_constant(name: str) -> NoReturn:
