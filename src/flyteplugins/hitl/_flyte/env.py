@@ -279,7 +279,8 @@ def configure(
         notify: Where to send a message about each question without its own `notify=`: Apprise URLs, separated by
             spaces. If they contain passwords, set `FLYTE_HITL_NOTIFY` from a secret instead.
         max_characters: The maximum length of a `str` answer.
-        max_body_bytes: The maximum size of a request to the app without files, in bytes.
+        max_body_bytes: The maximum size of a request to the app without files, in bytes. For each MiB above 4, add
+            20 MiB to `memory`.
         max_upload_bytes: The maximum size of an uploaded file, in bytes.
         progress: Whether a script reads answers from its terminal, and prints how each question ended.
         open_browser: Whether a script opens its questions in a browser, if its terminal is on a machine with a screen.
